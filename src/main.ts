@@ -1,12 +1,10 @@
 import { isExecutable } from "./cli/launch.ts";
 import { fstatSync } from "node:fs";
 import { isatty } from "node:tty";
-import { createApp } from "../routes/app.ts";
 import { runCli } from "./cli/application.ts";
 import type { CliContext } from "./cli/context.ts";
 import { ignoresSignal, ProcessSignals } from "./cli/support/process-signals.ts";
 import { outputWritten, StandardStream } from "./cli/support/streams/standard-stream.ts";
-import { startNode } from "./node/server/assembly/node.ts";
 
 /** After a stop signal, how long to wait for a stalled reader of the output. */
 const LAST_OUTPUT_MS = 2_000;
@@ -19,7 +17,11 @@ const context: CliContext = {
   process: { stdout, stderr, env: process.env },
   environment: process.env,
   selfCommand: isExecutable ? [process.execPath] : [process.execPath, ...process.execArgv, Bun.main],
-  startNode: (configuration, log, signal) => startNode(configuration, { createApp, log, signal }),
+  async startNode(configuration, log, signal) {
+    const { startNode } = await import("./node/server/assembly/node.ts");
+    const { createApp } = await import("../routes/app.ts");
+    return startNode(configuration, { createApp, log, signal });
+  },
   signals,
   hasTerminal: [0, 1, 2].some((descriptor) => isatty(descriptor)),
   isInteractive: [0, 1, 2].every((descriptor) => isatty(descriptor)),

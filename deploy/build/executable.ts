@@ -22,8 +22,9 @@ export interface ExecutableOptions {
  */
 export function buildExecutable({ entry, outfile, target }: ExecutableOptions): void {
   mkdirSync(dirname(join(root, outfile)), { recursive: true });
+  // With `--splitting`, a command reads only the bytecode of the modules that it imports.
   // Keep identifiers: they make stack traces readable and cost less than a source map.
-  const flags = ["--compile", "--minify-syntax", "--minify-whitespace", "--bytecode", "--format=esm"];
+  const flags = ["--compile", "--minify-syntax", "--minify-whitespace", "--bytecode", "--splitting", "--format=esm"];
   const hermetic = ["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"];
   // A Bun 1.5 executable without embedded flags fails to start in a deleted directory. This flag has no other effect.
   const runtime = "--compile-exec-argv=--no-install";

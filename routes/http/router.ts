@@ -1,5 +1,6 @@
 import { zValidator } from "@hono/zod-validator";
 import { type Context, Hono } from "hono";
+import { z } from "zod";
 import { type Front, HttpEndpoint, HttpExchange } from "./exchange.ts";
 import { withContentLength } from "./replies.ts";
 import type { Controls, Route } from "./route.ts";
@@ -27,11 +28,13 @@ export function routerOf(front: Front, routes: readonly Route[]): Router {
 
 /** Adds a route whose whole input is the query. */
 function addQueryRoute(router: Router, path: string, endpoint: HttpEndpoint): void {
+  // The schema is built by the first request, and not when the node starts.
+  const schema = z.lazy(() => endpoint.operation.input);
   router.get(
     path,
     // An invalid query still goes to the dispatcher, because a foreign origin or a missing token must be reported in
     // preference to the invalid input.
-    zValidator("query", endpoint.operation.input, (result, c) => (result.success ? undefined : serve(c, endpoint))),
+    zValidator("query", schema, (result, c) => (result.success ? undefined : serve(c, endpoint))),
     (c) => serve(c, endpoint, c.req.valid("query")),
   );
 }

@@ -21,8 +21,8 @@ export const Hello = z.strictObject({
 export const greet = operation({
   name: "node.connect",
   summary: "Begin to use a connection.",
-  input: Hello,
-  output: z.unknown(),
+  input: () => Hello,
+  output: () => z.unknown(),
   errors: [],
   access: { role: "reader", scope: "status" },
   retry: "read",

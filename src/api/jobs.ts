@@ -57,19 +57,20 @@ export const executeJobs = operation({
   name: "jobs.execute",
   summary:
     "Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again.",
-  input: z
-    .strictObject({ key_prefix: KeyPrefix, commands: base64Encoded(jobCommands), ...numbered })
-    .transform(({ key_prefix: prefix, commands, request_id }) => ({
-      prefix,
-      commands,
-      request_id,
-      queues: [...new Set(commands.flatMap(queuesOf))].map((queue) => `${prefix}:${queue}`),
-      /** The names of the commands in this batch that need the operator role. */
-      acts: commands
-        .filter(({ type }) => OPERATOR_COMMANDS.has(type))
-        .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : commandName(act))),
-    })),
-  output: z.strictObject({ results: Results }),
+  input: () =>
+    z
+      .strictObject({ key_prefix: KeyPrefix, commands: base64Encoded(jobCommands), ...numbered })
+      .transform(({ key_prefix: prefix, commands, request_id }) => ({
+        prefix,
+        commands,
+        request_id,
+        queues: [...new Set(commands.flatMap(queuesOf))].map((queue) => `${prefix}:${queue}`),
+        /** The names of the commands in this batch that need the operator role. */
+        acts: commands
+          .filter(({ type }) => OPERATOR_COMMANDS.has(type))
+          .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : commandName(act))),
+      })),
+  output: () => z.strictObject({ results: Results }),
   errors: numberedErrors,
   access: {
     role: "writer",
@@ -97,16 +98,17 @@ function commandName(act: { readonly type: string; readonly paused?: boolean }):
 export const queryJobs = operation({
   name: "jobs.ask",
   summary: "Answer a query of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
-  input: z.strictObject({
-    key_prefix: KeyPrefix,
-    // A query that names no queue cannot be checked against the token's grants. It is therefore allowed only with a
-    // limit of 0, which reveals only that the shard serves jobs.
-    question: base64Encoded(jobQuery).refine((query) => "queue" in query || query.limit === 0, {
-      error: "must name a queue: use jobs.list",
+  input: () =>
+    z.strictObject({
+      key_prefix: KeyPrefix,
+      // A query that names no queue cannot be checked against the token's grants. It is therefore allowed only with a
+      // limit of 0, which reveals only that the shard serves jobs.
+      question: base64Encoded(jobQuery).refine((query) => "queue" in query || query.limit === 0, {
+        error: "must name a queue: use jobs.list",
+      }),
+      wait: duration(0, limits.maxWaitMs).default(0),
     }),
-    wait: duration(0, limits.maxWaitMs).default(0),
-  }),
-  output: z.strictObject({ answer: z.string() }),
+  output: () => z.strictObject({ answer: z.string() }),
   errors: readErrors,
   access: {
     role: "reader",
@@ -147,21 +149,23 @@ export const jobQueueFigures = {
 export const listJobQueues = operation({
   name: "jobs.list",
   summary: "List job queues by `PREFIX:NAME`, with their counts, a page at a time.",
-  input: z.strictObject({
-    /** Only the queues whose `PREFIX:NAME` starts with this text are listed. */
-    prefix: NamePart.default(""),
-    /** The last name of the previous page. */
-    after: z
-      .string()
-      .max(2 * limits.maxNameBytes + 1)
-      .default(""),
-    limit: PageLimit.default(DEFAULT_PAGE),
-  }),
-  output: z.strictObject({
-    queues: z.array(z.strictObject(jobQueueFigures)).readonly(),
-    /** The `after` of the next page, if there is one. */
-    next: z.string().optional(),
-  }),
+  input: () =>
+    z.strictObject({
+      /** Only the queues whose `PREFIX:NAME` starts with this text are listed. */
+      prefix: NamePart.default(""),
+      /** The last name of the previous page. */
+      after: z
+        .string()
+        .max(2 * limits.maxNameBytes + 1)
+        .default(""),
+      limit: PageLimit.default(DEFAULT_PAGE),
+    }),
+  output: () =>
+    z.strictObject({
+      queues: z.array(z.strictObject(jobQueueFigures)).readonly(),
+      /** The `after` of the next page, if there is one. */
+      next: z.string().optional(),
+    }),
   errors: readErrors,
   // The request names no queue to check. Instead, the reply leaves out the queues that the token may not see.
   access: { role: "reader", scope: "jobs", names: () => [] },
@@ -172,28 +176,30 @@ export const listJobQueues = operation({
 export const listJobFailures = operation({
   name: "jobs.failures",
   summary: "List the failed jobs that a job queue keeps, latest first.",
-  input: z.strictObject({
-    queue: text(2 * limits.maxNameBytes + 1)
-      .regex(/:[^:]+$/, { error: "must be PREFIX:NAME, such as bull:mail" })
-      .refine((key) => utf8Length(splitQueueKey(key).queue) <= limits.maxNameBytes, {
-        error: `must have a NAME of at most ${limits.maxNameBytes} bytes`,
-      }),
-    limit: PageLimit.default(DEFAULT_FAILURES),
-  }),
-  output: z.strictObject({
-    queue: z.string(),
-    failures: z
-      .array(
-        z.strictObject({
-          id: z.string(),
-          name: z.string(),
-          reason: z.string(),
-          attempts: z.int(),
-          failed_at_ms: z.int(),
+  input: () =>
+    z.strictObject({
+      queue: text(2 * limits.maxNameBytes + 1)
+        .regex(/:[^:]+$/, { error: "must be PREFIX:NAME, such as bull:mail" })
+        .refine((key) => utf8Length(splitQueueKey(key).queue) <= limits.maxNameBytes, {
+          error: `must have a NAME of at most ${limits.maxNameBytes} bytes`,
         }),
-      )
-      .readonly(),
-  }),
+      limit: PageLimit.default(DEFAULT_FAILURES),
+    }),
+  output: () =>
+    z.strictObject({
+      queue: z.string(),
+      failures: z
+        .array(
+          z.strictObject({
+            id: z.string(),
+            name: z.string(),
+            reason: z.string(),
+            attempts: z.int(),
+            failed_at_ms: z.int(),
+          }),
+        )
+        .readonly(),
+    }),
   errors: readErrors,
   access: { role: "reader", scope: "jobs", names: ({ queue }) => [queue] },
   retry: "read",
@@ -210,8 +216,8 @@ const JobBound = z.strictObject({
 export const readJobBound = operation({
   name: "jobs.bound",
   summary: "Get the size at which a job queue refuses new jobs.",
-  input: z.strictObject({}),
-  output: JobBound,
+  input: () => z.strictObject({}),
+  output: () => JobBound,
   errors: readErrors,
   access: { role: "reader", scope: "jobs", names: () => [] },
   retry: "read",
@@ -221,8 +227,8 @@ export const readJobBound = operation({
 export const changeJobBound = operation({
   name: "jobs.setBound",
   summary: "Bound the bytes of each job queue's jobs, in any state. 0 removes the bound.",
-  input: z.strictObject({ max_bytes: integer(0, limits.maxKeptJobBytes) }),
-  output: JobBound,
+  input: () => z.strictObject({ max_bytes: integer(0, limits.maxKeptJobBytes) }),
+  output: () => JobBound,
   errors: numberedErrors.filter((code) => code !== "stale_request"),
   access: { role: "operator", scope: "jobs", names: () => [EVERY_NAME] },
   retry: "unsafe",

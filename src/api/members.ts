@@ -22,33 +22,35 @@ export const addNode = operation({
   name: "cluster.add",
   summary:
     "Add a node as a learner, which becomes a voter once it has caught up, or replace a node that lost its data.",
-  input: z
-    .strictObject({
-      node_id: NodeId,
-      /** The address for other nodes. */
-      peer_address: Address.optional(),
-      /** The address for clients. */
-      address: Address.optional(),
-      /** The id of the node's data directory. If absent, the first node that connects with this node id is accepted. */
-      incarnation: integer(1, Number.MAX_SAFE_INTEGER).optional(),
-      /** The cluster that the node expects to join. */
-      cluster_id: z.string().optional(),
-      /** Remove the node's current replica first, so that its data no longer counts (rule M1). */
-      replace: Switch.default(false),
-    })
-    .refine(({ peer_address, replace }) => replace || peer_address !== undefined, {
-      path: ["peer_address"],
-      error: addressError,
+  input: () =>
+    z
+      .strictObject({
+        node_id: NodeId,
+        /** The address for other nodes. */
+        peer_address: Address.optional(),
+        /** The address for clients. */
+        address: Address.optional(),
+        /** The id of the node's data directory. If absent, the first node that connects with this node id is accepted. */
+        incarnation: integer(1, Number.MAX_SAFE_INTEGER).optional(),
+        /** The cluster that the node expects to join. */
+        cluster_id: z.string().optional(),
+        /** Remove the node's current replica first, so that its data no longer counts (rule M1). */
+        replace: Switch.default(false),
+      })
+      .refine(({ peer_address, replace }) => replace || peer_address !== undefined, {
+        path: ["peer_address"],
+        error: addressError,
+      }),
+  output: () =>
+    z.strictObject({
+      /** `unchanged`: the node was already a member. */
+      status: z.enum(["added", "replaced", "unchanged"]),
+      node_id: z.string(),
+      replica: z.int(),
+      /** The lowest unused replica id. */
+      next_replica: z.int(),
+      members: z.array(z.strictObject({ node_id: z.string(), replica: z.int(), peer_address: z.string() })).readonly(),
     }),
-  output: z.strictObject({
-    /** `unchanged`: the node was already a member. */
-    status: z.enum(["added", "replaced", "unchanged"]),
-    node_id: z.string(),
-    replica: z.int(),
-    /** The lowest unused replica id. */
-    next_replica: z.int(),
-    members: z.array(z.strictObject({ node_id: z.string(), replica: z.int(), peer_address: z.string() })).readonly(),
-  }),
   errors: [
     ...([
       "node_exists",
@@ -71,17 +73,19 @@ export const recoverShard = operation({
   name: "cluster.recoverShard",
   summary:
     "Recover a queue shard that has permanently lost its majority, from its most complete replica. This may lose acknowledged messages.",
-  input: z.strictObject({
-    /** The group number shown by `GET /cluster`. */
-    shard: integer(1, limits.maxShards),
-    accept_loss: Switch.refine((accepted) => accepted, { error: "must be true: messages may be lost" }),
-  }),
-  output: z.strictObject({
-    status: z.literal("recovered"),
-    shard: z.int(),
-    /** The node whose replica the shard continues from. */
-    node_id: z.string(),
-  }),
+  input: () =>
+    z.strictObject({
+      /** The group number shown by `GET /cluster`. */
+      shard: integer(1, limits.maxShards),
+      accept_loss: Switch.refine((accepted) => accepted, { error: "must be true: messages may be lost" }),
+    }),
+  output: () =>
+    z.strictObject({
+      status: z.literal("recovered"),
+      shard: z.int(),
+      /** The node whose replica the shard continues from. */
+      node_id: z.string(),
+    }),
   errors: [
     ...(["loss_not_accepted", "feature_level", "change_under_way", "no_leader"] as const),
     ...(["group_stopped", "outcome_unknown", "disk_full"] as const),
@@ -94,8 +98,8 @@ export const recoverShard = operation({
 export const removeNode = operation({
   name: "cluster.remove",
   summary: "Remove a node from the cluster. The node stops when it learns of its removal.",
-  input: z.strictObject({ node_id: NodeId }),
-  output: z.strictObject({ status: z.literal("removed"), node_id: z.string(), replica: z.int() }),
+  input: () => z.strictObject({ node_id: NodeId }),
+  output: () => z.strictObject({ status: z.literal("removed"), node_id: z.string(), replica: z.int() }),
   errors: [
     ...(["unknown_node", "last_voter", "quorum_at_risk", "feature_level", "change_under_way"] as const),
     ...(["no_leader", "group_stopped", "outcome_unknown", "disk_full"] as const),
@@ -109,11 +113,12 @@ export const removeNode = operation({
 export const setReplicas = operation({
   name: "cluster.setReplicas",
   summary: "Change the replication factor of queues. The cluster then copies or deletes replicas while it serves.",
-  input: z.strictObject({
-    /** With `all`, every node has every queue. */
-    queue_replicas: z.literal([3, 5, "3", "5", "all"], { error: 'must be 3, 5 or "all"' }),
-  }),
-  output: z.strictObject({ status: z.enum(["changed", "unchanged"]), queue_replicas: QueueReplicas }),
+  input: () =>
+    z.strictObject({
+      /** With `all`, every node has every queue. */
+      queue_replicas: z.literal([3, 5, "3", "5", "all"], { error: 'must be 3, 5 or "all"' }),
+    }),
+  output: () => z.strictObject({ status: z.enum(["changed", "unchanged"]), queue_replicas: QueueReplicas }),
   errors: [
     ...(["replicas_refused", "feature_level", "change_under_way", "no_leader"] as const),
     ...(["group_stopped", "outcome_unknown", "disk_full"] as const),

@@ -125,12 +125,32 @@ export type OperationInput<O extends Operation> = z.output<O["input"]>;
 /** The handler's result, which is the body of the reply. */
 export type OperationOutput<O extends Operation> = z.input<O["output"]>;
 
-/** Defines an operation. The compiler checks its declarations against its schemas. */
-export function operation<Input extends z.ZodType, Output extends z.ZodType>(
-  definition: Operation<Input, Output, z.output<Input>, z.input<Output>>,
-): Operation<Input, Output> {
+type Definition<Input extends z.ZodType, Output extends z.ZodType> = Omit<
+  Operation<Input, Output, z.output<Input>, z.input<Output>>,
+  "input" | "output"
+> & { readonly input: () => Input; readonly output: () => Output };
+
+/**
+ * Defines an operation. The compiler checks its declarations against its schemas. Each schema is built on first use,
+ * because building all of them would take much of a command's or a node's start.
+ */
+export function operation<Input extends z.ZodType, Output extends z.ZodType>({
+  input,
+  output,
+  ...declarations
+}: Definition<Input, Output>): Operation<Input, Output> {
+  let builtInput: Input | undefined;
+  let builtOutput: Output | undefined;
   // The dispatcher handles all operations through one type, so the cast erases the field names after they are checked.
-  return definition as unknown as Operation<Input, Output>;
+  return {
+    ...declarations,
+    get input() {
+      return (builtInput ??= input());
+    },
+    get output() {
+      return (builtOutput ??= output());
+    },
+  } as unknown as Operation<Input, Output>;
 }
 
 /**

@@ -22,39 +22,41 @@ const PermitSlots = z.array(z.int()).readonly();
 export const acquirePermits = operation({
   name: "semaphores.acquire",
   summary: "Acquire permits of a semaphore, waiting up to `timeout` seconds for them.",
-  input: z
-    .strictObject({
-      semaphore: Name,
-      permits: Permits.default(1),
-      /** The total number of permits. All clients must agree on it while the semaphore is in use. */
-      limit: PermitLimit,
-      timeout: Wait.default(defaultWaitMs),
-      ...leaseholder,
-    })
-    .refine(oneIdentity.check, oneIdentity.params)
-    .refine(oneLease.check, oneLease.params)
-    .refine((input) => input.permits <= input.limit, {
-      error: "must not exceed `limit`",
-      path: ["permits"],
+  input: () =>
+    z
+      .strictObject({
+        semaphore: Name,
+        permits: Permits.default(1),
+        /** The total number of permits. All clients must agree on it while the semaphore is in use. */
+        limit: PermitLimit,
+        timeout: Wait.default(defaultWaitMs),
+        ...leaseholder,
+      })
+      .refine(oneIdentity.check, oneIdentity.params)
+      .refine(oneLease.check, oneLease.params)
+      .refine((input) => input.permits <= input.limit, {
+        error: "must not exceed `limit`",
+        path: ["permits"],
+      }),
+  output: () =>
+    z.strictObject({
+      status: z.literal("acquired"),
+      semaphore: z.string(),
+      permits: z.int(),
+      limit: z.int(),
+      slots: PermitSlots,
+      owner: z.string(),
+      /** Larger than the token of every earlier grant of any of these slots. */
+      fencing_token: z.int(),
+      /**
+       * Identifies the holder in a release: the session id, `owner:NAME` or a secret that the node generated for this
+       * request.
+       */
+      session: z.string(),
+      expires_in_ms: z.int(),
+      leader: z.string().nullable(),
+      term: z.int(),
     }),
-  output: z.strictObject({
-    status: z.literal("acquired"),
-    semaphore: z.string(),
-    permits: z.int(),
-    limit: z.int(),
-    slots: PermitSlots,
-    owner: z.string(),
-    /** Larger than the token of every earlier grant of any of these slots. */
-    fencing_token: z.int(),
-    /**
-     * Identifies the holder in a release: the session id, `owner:NAME` or a secret that the node generated for this
-     * request.
-     */
-    session: z.string(),
-    expires_in_ms: z.int(),
-    leader: z.string().nullable(),
-    term: z.int(),
-  }),
   errors: [
     "deadlock",
     "lock_held",
@@ -76,19 +78,21 @@ export const acquirePermits = operation({
 export const releasePermits = operation({
   name: "semaphores.release",
   summary: "Release all permits of one holder; with `fencing_token`, only those of that grant.",
-  input: z
-    .strictObject({ semaphore: Name, ...identity, fencing_token: FencingToken.optional() })
-    .refine(oneIdentity.check, oneIdentity.params),
-  output: z.strictObject({
-    status: z.literal("released"),
-    semaphore: z.string(),
-    /** The holder of the released grant, even if another client released it. */
-    released_by: z.string(),
-    /** The fencing token of the released grant. A result that was kept in an old format lacks it. */
-    fencing_token: z.int().optional(),
-    /** The waiters that were granted permits in the same step. */
-    granted_to: z.array(z.string()).readonly().nullable(),
-  }),
+  input: () =>
+    z
+      .strictObject({ semaphore: Name, ...identity, fencing_token: FencingToken.optional() })
+      .refine(oneIdentity.check, oneIdentity.params),
+  output: () =>
+    z.strictObject({
+      status: z.literal("released"),
+      semaphore: z.string(),
+      /** The holder of the released grant, even if another client released it. */
+      released_by: z.string(),
+      /** The fencing token of the released grant. A result that was kept in an old format lacks it. */
+      fencing_token: z.int().optional(),
+      /** The waiters that were granted permits in the same step. */
+      granted_to: z.array(z.string()).readonly().nullable(),
+    }),
   errors: releaseLock.errors,
   access: {
     role: "writer",
@@ -132,8 +136,8 @@ const SemaphoreState = z.strictObject({
 export const inspectSemaphore = operation({
   name: "semaphores.inspect",
   summary: "Get a semaphore's holders and waiters.",
-  input: z.strictObject({ semaphore: Name, consistency: Consistency.default("linearizable") }),
-  output: SemaphoreState.extend({ as_of_index: z.int() }),
+  input: () => z.strictObject({ semaphore: Name, consistency: Consistency.default("linearizable") }),
+  output: () => SemaphoreState.extend({ as_of_index: z.int() }),
   errors: controlReadErrors,
   access: { role: "reader", scope: "locks", names: ({ semaphore }) => [semaphore] },
   retry: "read",
@@ -143,13 +147,14 @@ export const inspectSemaphore = operation({
 export const listSemaphores = operation({
   name: "semaphores.list",
   summary: "List semaphores with their holders and waiters, by name, a page at a time.",
-  input: listLocks.input,
-  output: z.strictObject({
-    semaphores: z.array(SemaphoreState).readonly(),
-    /** The `after` of the next page, if there is one. A page with many holders and waiters ends before `limit`. */
-    next: z.string().optional(),
-    as_of_index: z.int(),
-  }),
+  input: () => listLocks.input,
+  output: () =>
+    z.strictObject({
+      semaphores: z.array(SemaphoreState).readonly(),
+      /** The `after` of the next page, if there is one. A page with many holders and waiters ends before `limit`. */
+      next: z.string().optional(),
+      as_of_index: z.int(),
+    }),
   errors: controlReadErrors,
   // The request names no semaphore to check. Instead, the reply leaves out those that the token may not see.
   access: { role: "reader", scope: "locks", names: () => [] },

@@ -33,13 +33,13 @@ const TimeSeries = z.strictObject({
 });
 export type TimeSeriesReply = z.output<typeof TimeSeries>;
 
-const read = { output: TimeSeries, errors: ["not_found"], retry: "read", audit: false } as const;
+const read = { output: () => TimeSeries, errors: ["not_found"], retry: "read", audit: false } as const;
 
 export const queueTimeSeries = operation({
   ...read,
   name: "queues.timeSeries",
   summary: "Get a queue's counts and backlog over the last hour or day, as this node has recorded them.",
-  input: z.strictObject({ queue: QueueName, range }),
+  input: () => z.strictObject({ queue: QueueName, range }),
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
 });
 
@@ -47,6 +47,6 @@ export const jobTimeSeries = operation({
   ...read,
   name: "jobs.timeSeries",
   summary: "Get a job queue's counts and backlog over the last hour or day, as this node has recorded them.",
-  input: z.strictObject({ queue: JobQueueName, range }),
+  input: () => z.strictObject({ queue: JobQueueName, range }),
   access: { role: "reader", scope: "jobs", names: ({ queue }) => [queue] },
 });

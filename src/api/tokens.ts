@@ -40,29 +40,30 @@ const TokenFacts = z.strictObject({
 export const createToken = operation({
   name: "tokens.create",
   summary: "Create a bearer token. Only this reply shows it.",
-  input: z
-    .strictObject({
-      role: Role,
-      /** Names the service. Writers with the same label share their lock owners. Defaults to the token's id. */
-      label: Label.optional(),
-      allow: z
-        .array(Grant, { error: grantsError })
-        .min(1, { error: grantsError })
-        .max(limits.maxTokenGrants, { error: grantsError })
-        .optional(),
-      expires: duration(1_000, limits.maxTokenLifeMs).optional(),
-      /** Requests per second on each node. */
-      rate: integer(1, limits.maxTokenRate).optional(),
-    })
-    .refine((input) => input.role !== "admin" || input.allow === undefined, {
-      error: "cannot restrict an admin, which can create any token: use the role operator",
-      path: ["allow"],
-    })
-    .refine((input) => input.role !== "backup" || input.allow === undefined, {
-      error: "cannot restrict a backup token, because a backup holds the whole cluster",
-      path: ["allow"],
-    }),
-  output: TokenFacts.extend({ token: z.string() }),
+  input: () =>
+    z
+      .strictObject({
+        role: Role,
+        /** Names the service. Writers with the same label share their lock owners. Defaults to the token's id. */
+        label: Label.optional(),
+        allow: z
+          .array(Grant, { error: grantsError })
+          .min(1, { error: grantsError })
+          .max(limits.maxTokenGrants, { error: grantsError })
+          .optional(),
+        expires: duration(1_000, limits.maxTokenLifeMs).optional(),
+        /** Requests per second on each node. */
+        rate: integer(1, limits.maxTokenRate).optional(),
+      })
+      .refine((input) => input.role !== "admin" || input.allow === undefined, {
+        error: "cannot restrict an admin, which can create any token: use the role operator",
+        path: ["allow"],
+      })
+      .refine((input) => input.role !== "backup" || input.allow === undefined, {
+        error: "cannot restrict a backup token, because a backup holds the whole cluster",
+        path: ["allow"],
+      }),
+  output: () => TokenFacts.extend({ token: z.string() }),
   errors: controlWriteErrors,
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "unsafe",
@@ -72,8 +73,8 @@ export const createToken = operation({
 export const listTokens = operation({
   name: "tokens.list",
   summary: "List the tokens that are not revoked, oldest first, without their secrets.",
-  input: z.strictObject({}),
-  output: z.strictObject({ tokens: z.array(TokenFacts.extend({ expired: z.boolean() })).readonly() }),
+  input: () => z.strictObject({}),
+  output: () => z.strictObject({ tokens: z.array(TokenFacts.extend({ expired: z.boolean() })).readonly() }),
   errors: controlReadErrors,
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "read",
@@ -85,13 +86,14 @@ export const listTokens = operation({
 export const revokeToken = operation({
   name: "tokens.revoke",
   summary: "Revoke a token, and wait until all reachable nodes refuse it.",
-  input: z.strictObject({ id: TokenId }),
-  output: z.strictObject({
-    status: z.literal("revoked"),
-    id: z.string(),
-    /** The nodes that have not confirmed the revocation. */
-    unconfirmed: z.array(z.string()).readonly(),
-  }),
+  input: () => z.strictObject({ id: TokenId }),
+  output: () =>
+    z.strictObject({
+      status: z.literal("revoked"),
+      id: z.string(),
+      /** The nodes that have not confirmed the revocation. */
+      unconfirmed: z.array(z.string()).readonly(),
+    }),
   errors: ["not_found", ...controlWriteErrors],
   access: { role: "admin", scope: "all", spared: true, alwaysNeedsToken: true },
   retry: "unsafe",

@@ -2,7 +2,6 @@ import {
   AliasNotFoundError,
   ArgumentParseError,
   buildApplication,
-  buildRouteMap,
   ExitCode,
   FlagNotFoundError,
   type RouteMap,
@@ -16,12 +15,6 @@ import {
 import { StartError } from "../core/kernel/start-error.ts";
 import { messageOf } from "../core/kernel/thrown.ts";
 import { version } from "../node/server/plumbing/base/version.ts";
-import { auditRoutes } from "./commands/audit.ts";
-import { backupCommand } from "./commands/backup.ts";
-import { backupsRoutes } from "./commands/backups.ts";
-import { benchRoutes } from "./commands/bench.ts";
-import { cacheRoutes } from "./commands/cache.ts";
-import { certsRoutes } from "./commands/certs.ts";
 import { asCliError, CliError, errorText } from "./support/cli-error.ts";
 import {
   type CommandLine,
@@ -30,70 +23,12 @@ import {
   suggestion,
   visibleFlags,
 } from "./support/definition/command-line.ts";
-import { clusterRoutes } from "./commands/cluster.ts";
-import { completionRoutes } from "./commands/completion.ts";
 import { flagOf } from "../node/settings/setting.ts";
 import type { CliContext, CliProcess } from "./context.ts";
-import { demoCommand } from "./commands/demo.ts";
 import { exitCode } from "./support/exit-code.ts";
-import { healthcheckCommand } from "./commands/healthcheck.ts";
-import { initCommand } from "./commands/init.ts";
-import { ledgerRoutes } from "./commands/ledger.ts";
-import { splitAtSeparator } from "./commands/lock-run.ts";
-import { lockRoutes, semaphoreRoutes, sessionRoutes } from "./commands/lock.ts";
+import { loadCommandsFor } from "./command-tree.ts";
+import { splitAtSeparator } from "./commands/lock-run/separator.ts";
 import { guarded } from "./support/streams/output.ts";
-import { jobRoutes } from "./commands/jobs.ts";
-import { queueRoutes } from "./commands/queue.ts";
-import { recoverCommand, restoreCommand } from "./commands/recovery.ts";
-import { ringShowCommand } from "./commands/ring-show.ts";
-import { serveCommand } from "./commands/serve.ts";
-import { simCommand } from "./commands/sim.ts";
-import { statusCommand } from "./commands/status.ts";
-import { storeRoutes } from "./commands/store.ts";
-import { tokenRoutes } from "./commands/token.ts";
-import { topicRoutes } from "./commands/topic.ts";
-import { upCommand } from "./commands/up.ts";
-import { licensesCommand, versionCommand } from "./commands/version.ts";
-
-/** The command tree. Both `--help` and docs/reference/commands.md are generated from it. */
-export const commands: RouteMap<CliContext> = buildRouteMap({
-  routes: {
-    up: upCommand,
-    serve: serveCommand,
-    status: statusCommand,
-    lock: lockRoutes,
-    session: sessionRoutes,
-    semaphore: semaphoreRoutes,
-    queue: queueRoutes,
-    jobs: jobRoutes,
-    topic: topicRoutes,
-    store: storeRoutes,
-    cache: cacheRoutes,
-    ledger: ledgerRoutes,
-    cluster: clusterRoutes,
-    ring: buildRouteMap({
-      routes: { show: ringShowCommand },
-      aliases: { ls: "show", list: "show" },
-      docs: { brief: "Show shard placement" },
-    }),
-    init: initCommand,
-    certs: certsRoutes,
-    token: tokenRoutes,
-    audit: auditRoutes,
-    backup: backupCommand,
-    backups: backupsRoutes,
-    restore: restoreCommand,
-    recover: recoverCommand,
-    healthcheck: healthcheckCommand,
-    bench: benchRoutes,
-    sim: simCommand,
-    demo: demoCommand,
-    completion: completionRoutes(() => commands),
-    version: versionCommand,
-    licenses: licensesCommand,
-  },
-  docs: { brief: "Distributed locks, leader election, queues, a coherent cache and a Byzantine fault-tolerant ledger" },
-});
 
 function applicationFor(routes: RouteMap<CliContext>, line: CommandLine, asJson: boolean) {
   const shown = (error: CliError): string => errorText(error, asJson);
@@ -124,8 +59,9 @@ function applicationFor(routes: RouteMap<CliContext>, line: CommandLine, asJson:
 export async function runCli(
   inputs: readonly string[],
   context: CliContext,
-  routes: RouteMap<CliContext> = commands,
+  tree?: RouteMap<CliContext>,
 ): Promise<number> {
+  const routes = tree ?? (await loadCommandsFor(inputs));
   // Detect --json before parsing, so that parse errors are also printed as JSON.
   const asJson = inputs.slice(0, [...inputs, "--"].indexOf("--")).includes("--json");
   const { stdout, stderr, ...rest } = context.process;

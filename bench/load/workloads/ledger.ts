@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { GENESIS_FILE, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { jsonBodyOfSize, structuredBody } from "../clients/body.ts";
 import type { Rate } from "../clients/closed-loop.ts";
@@ -12,6 +12,7 @@ import { lengthened, type Load, ours, peer, type Workload } from "../rounds/work
 import type { Cluster } from "../servers/cluster.ts";
 import { HOST, loopbackUrl } from "../servers/loopback.ts";
 import { CLUSTER_NAME, startMufakat } from "../servers/mufakat.ts";
+import { secretsFile } from "../../../src/node/server/plumbing/base/configuration.ts";
 
 const OUTSTANDING = 256;
 const PATH = "/pbft/request";

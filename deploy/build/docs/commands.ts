@@ -1,14 +1,17 @@
 import type { Command, RouteMap } from "@stricli/core";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { UNITS_HINT } from "../../../src/api/text/duration.ts";
 import { kebabCase } from "../../../src/node/settings/setting.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { exitCode, exitCodeMeanings } from "../../../src/cli/support/exit-code.ts";
-import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../../src/cli/support/definition/flags.ts";
+import { jsonFlag } from "../../../src/cli/support/definition/command.ts";
+import { caFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../../src/cli/support/definition/flags.ts";
 import { CLIENT_EXIT_CODES, USAGE_EXIT_CODE } from "../../../src/cli/support/definition/help.ts";
 import { code, generatedFrom, markdown, table } from "./markdown.ts";
 import { SETTINGS_HELP } from "../../../src/cli/support/definition/setting-flags.ts";
 import { clusterSettings, nodeSettings } from "../../../src/node/settings/definitions.ts";
+
+const commands = await loadCommands();
 
 type CliCommand = Command<CliContext>;
 

@@ -27,8 +27,10 @@ function buildProgram(folder: string): void {
   };
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${JSON.stringify(value)}`]);
   const form = ["--target=bun", "--minify-syntax", "--minify-whitespace", "--entry-naming=[name].[ext]"];
+  // A command parses only the chunks that it imports. They lie beside the worker, which they find by a relative path.
+  const chunks = ["--splitting", "--chunk-naming=program-[hash].[ext]"];
   const entries = ["src/main.ts", "src/node/server/plumbing/snapshots/snapshot-worker.ts"];
-  output(process.execPath, "build", ...form, ...define, ...entries, "--outdir", join(folder, BUNDLE));
+  output(process.execPath, "build", ...form, ...chunks, ...define, ...entries, "--outdir", join(folder, BUNDLE));
 }
 
 if (import.meta.main) await buildBundle(root);

@@ -34,25 +34,27 @@ export const runCacheBatch = operation({
   name: "cache.batch",
   summary:
     "Read, write and delete several values in one request. Steps are independent; those on one key run in order.",
-  input: z.strictObject({
-    operations: z
-      .array(step, { error: listError })
-      .min(1, { error: listError })
-      .max(limits.maxCacheOperations, { error: listError }),
-  }),
-  output: z.strictObject({
-    /** In the order of the request. */
-    results: z
-      .array(
-        z.discriminatedUnion("status", [
-          z.strictObject({ status: z.literal("found"), ...entryFields }),
-          z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
-          z.strictObject({ status: z.enum(["deleted", "absent"]), key: z.string(), ...confirmedFields }),
-          z.strictObject({ status: z.literal("failed"), key: z.string(), error: failure }),
-        ]),
-      )
-      .readonly(),
-  }),
+  input: () =>
+    z.strictObject({
+      operations: z
+        .array(step, { error: listError })
+        .min(1, { error: listError })
+        .max(limits.maxCacheOperations, { error: listError }),
+    }),
+  output: () =>
+    z.strictObject({
+      /** In the order of the request. */
+      results: z
+        .array(
+          z.discriminatedUnion("status", [
+            z.strictObject({ status: z.literal("found"), ...entryFields }),
+            z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
+            z.strictObject({ status: z.enum(["deleted", "absent"]), key: z.string(), ...confirmedFields }),
+            z.strictObject({ status: z.literal("failed"), key: z.string(), error: failure }),
+          ]),
+        )
+        .readonly(),
+    }),
   errors: [],
   access: {
     role: "reader",

@@ -17,8 +17,8 @@ import {
 export const readEntry = operation({
   name: "cache.read",
   summary: "Read a value. It is never older than the last completed write.",
-  input: z.strictObject({ key: CacheKey }),
-  output: z.strictObject(entryFields),
+  input: () => z.strictObject({ key: CacheKey }),
+  output: () => z.strictObject(entryFields),
   errors: [...missReasons, "store_unavailable"],
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
   retry: "read",
@@ -39,8 +39,9 @@ export const readEntryOverHttp = {
 export const writeEntry = operation({
   name: "cache.write",
   summary: "Write a JSON value. After the reply, no node returns an older one.",
-  input: z.strictObject({ key: CacheKey, data: CacheData, ttl: CacheTtl.optional(), if_version: IfVersion.optional() }),
-  output: z.strictObject({ status: z.literal("data updated"), ...writtenFields, new_data: z.unknown() }),
+  input: () =>
+    z.strictObject({ key: CacheKey, data: CacheData, ttl: CacheTtl.optional(), if_version: IfVersion.optional() }),
+  output: () => z.strictObject({ status: z.literal("data updated"), ...writtenFields, new_data: z.unknown() }),
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
@@ -55,13 +56,14 @@ export const writeEntry = operation({
 export const writeContent = operation({
   name: "cache.writeContent",
   summary: "Write a value of any content type, byte for byte.",
-  input: z.strictObject({
-    key: CacheKey,
-    content: z.instanceof(Content, { error: "must be sent in the body" }),
-    ttl: CacheTtl.optional(),
-    if_version: IfVersion.optional(),
-  }),
-  output: z.strictObject({ status: z.literal("data updated"), ...writtenFields, content_type: z.string() }),
+  input: () =>
+    z.strictObject({
+      key: CacheKey,
+      content: z.instanceof(Content, { error: "must be sent in the body" }),
+      ttl: CacheTtl.optional(),
+      if_version: IfVersion.optional(),
+    }),
+  output: () => z.strictObject({ status: z.literal("data updated"), ...writtenFields, content_type: z.string() }),
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
@@ -74,9 +76,9 @@ export const writeContent = operation({
 export const deleteEntry = operation({
   name: "cache.delete",
   summary: "Delete a value on all nodes.",
-  input: z.strictObject({ key: CacheKey, if_version: IfVersion.optional() }),
+  input: () => z.strictObject({ key: CacheKey, if_version: IfVersion.optional() }),
   /** `absent`: the key had no value. */
-  output: z.strictObject({ status: z.enum(["deleted", "absent"]), key: z.string(), ...confirmedFields }),
+  output: () => z.strictObject({ status: z.enum(["deleted", "absent"]), key: z.string(), ...confirmedFields }),
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
@@ -87,9 +89,9 @@ export const deleteEntry = operation({
 export const invalidateEntry = operation({
   name: "cache.invalidate",
   summary: "Drop this node's copy of a value without deleting the value.",
-  input: z.strictObject({ key: CacheKey }),
+  input: () => z.strictObject({ key: CacheKey }),
   /** `absent`: this node had no copy. */
-  output: z.strictObject({ status: z.enum(["invalidated", "absent"]), key: z.string() }),
+  output: () => z.strictObject({ status: z.enum(["invalidated", "absent"]), key: z.string() }),
   errors: ["home_unreachable", "store_unavailable", "outcome_unknown"],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",

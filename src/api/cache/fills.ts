@@ -20,19 +20,21 @@ const fillErrors = ["home_unreachable", "store_unavailable", "outcome_unknown"] 
 export const beginFill = operation({
   name: "cache.beginFill",
   summary: "Read a value. On a miss, one client gets a token to load it, and the others wait.",
-  input: z.strictObject({
-    key: CacheKey,
-    lease: Lease,
-    wait: Wait.default(0),
-    /** Ends the wait as soon as the key is being loaded by a fill with another id. */
-    fill_id: FillId.optional(),
-  }),
-  output: z.discriminatedUnion("status", [
-    z.strictObject({ status: z.literal("found"), ...entryFields }),
-    z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
-    /** Another client still held the fill token when the wait ended. */
-    z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
-  ]),
+  input: () =>
+    z.strictObject({
+      key: CacheKey,
+      lease: Lease,
+      wait: Wait.default(0),
+      /** Ends the wait as soon as the key is being loaded by a fill with another id. */
+      fill_id: FillId.optional(),
+    }),
+  output: () =>
+    z.discriminatedUnion("status", [
+      z.strictObject({ status: z.literal("found"), ...entryFields }),
+      z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
+      /** Another client still held the fill token when the wait ended. */
+      z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
+    ]),
   errors: ["read_only_origin", ...fillErrors],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
@@ -43,8 +45,8 @@ export const beginFill = operation({
 export const completeFill = operation({
   name: "cache.completeFill",
   summary: "Store a loaded value, unless the key was written or deleted since the token was granted.",
-  input: z.strictObject({ key: CacheKey, fill_token: FillToken, data: CacheData, ttl: CacheTtl.optional() }),
-  output: z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
+  input: () => z.strictObject({ key: CacheKey, fill_token: FillToken, data: CacheData, ttl: CacheTtl.optional() }),
+  output: () => z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
   errors: ["stale_token", ...fillErrors],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
   retry: "unsafe",
@@ -56,8 +58,8 @@ export const completeFill = operation({
 export const extendFill = operation({
   name: "cache.extendFill",
   summary: "Keep a fill token valid for another lease.",
-  input: z.strictObject({ key: CacheKey, fill_token: FillToken, lease: Lease }),
-  output: z.strictObject({ status: z.literal("extended"), key: z.string() }),
+  input: () => z.strictObject({ key: CacheKey, fill_token: FillToken, lease: Lease }),
+  output: () => z.strictObject({ status: z.literal("extended"), key: z.string() }),
   errors: ["stale_token", ...fillErrors],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
   retry: "unsafe",
@@ -67,9 +69,9 @@ export const extendFill = operation({
 export const cancelFill = operation({
   name: "cache.cancelFill",
   summary: "Give up a fill token, so that another client can load the value.",
-  input: z.strictObject({ key: CacheKey, fill_token: FillToken }),
+  input: () => z.strictObject({ key: CacheKey, fill_token: FillToken }),
   /** `absent`: the fill token was no longer valid. */
-  output: z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
+  output: () => z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
   errors: fillErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
   retry: "unsafe",

@@ -110,19 +110,21 @@ export const addFlow = operation({
   ...jobChange,
   name: "jobs.addFlow",
   summary: "Add a job that waits for its `children`, which may have children too: all of them, or none.",
-  input: Root.transform(({ request_id, ...root }, context) => ({
-    queue: root.queue,
-    jobs: flatten(root, context),
-    request_id,
-  })),
-  output: z.strictObject({
-    ...added,
-    id: z.string(),
-    /** A job with the root's id exists, so nothing was added. */
-    duplicate: z.boolean(),
-    /** The ids of the added jobs, depth first, beginning with the root's. */
-    ids: z.array(z.string()).readonly(),
-  }),
+  input: () =>
+    Root.transform(({ request_id, ...root }, context) => ({
+      queue: root.queue,
+      jobs: flatten(root, context),
+      request_id,
+    })),
+  output: () =>
+    z.strictObject({
+      ...added,
+      id: z.string(),
+      /** A job with the root's id exists, so nothing was added. */
+      duplicate: z.boolean(),
+      /** The ids of the added jobs, depth first, beginning with the root's. */
+      ids: z.array(z.string()).readonly(),
+    }),
   errors: ["wrong_job_state", ...jobChange.errors],
   access: { ...jobChange.access, names: ({ jobs }) => [...new Set(jobs.map(({ queue }) => queue))] },
   stores: true,

@@ -51,13 +51,14 @@ export const addJob = operation({
   ...jobChange,
   name: "jobs.add",
   summary: "Add a job. For a duplicate, the reply has the id of the existing job.",
-  input: z.strictObject({ queue: JobQueueName, ...newJobInputs, ...numbered }),
-  output: z.strictObject({
-    ...added,
-    id: z.string(),
-    /** The job was not added, because of its `id` or `deduplication`. Absent until an upgrade from 0.7.0 has finished. */
-    duplicate: z.boolean().optional(),
-  }),
+  input: () => z.strictObject({ queue: JobQueueName, ...newJobInputs, ...numbered }),
+  output: () =>
+    z.strictObject({
+      ...added,
+      id: z.string(),
+      /** The job was not added, because of its `id` or `deduplication`. Absent until an upgrade from 0.7.0 has finished. */
+      duplicate: z.boolean().optional(),
+    }),
   stores: true,
   payload: { member: "data" },
 });
@@ -68,20 +69,22 @@ export const addJobs = operation({
   ...jobChange,
   name: "jobs.addBatch",
   summary: "Add several jobs: all of them, or none.",
-  input: z.strictObject({
-    queue: JobQueueName,
-    jobs: z
-      .array(z.strictObject(newJobInputs), { error: batchError })
-      .min(1, { error: batchError })
-      .max(limits.maxFlowJobs, { error: batchError }),
-    ...numbered,
-  }),
-  output: z.strictObject({
-    ...added,
-    ids: z.array(z.string()).readonly(),
-    /** The indexes of the jobs that were duplicates. Absent until an upgrade from 0.7.0 has finished. */
-    duplicates: z.array(z.int()).readonly().optional(),
-  }),
+  input: () =>
+    z.strictObject({
+      queue: JobQueueName,
+      jobs: z
+        .array(z.strictObject(newJobInputs), { error: batchError })
+        .min(1, { error: batchError })
+        .max(limits.maxFlowJobs, { error: batchError }),
+      ...numbered,
+    }),
+  output: () =>
+    z.strictObject({
+      ...added,
+      ids: z.array(z.string()).readonly(),
+      /** The indexes of the jobs that were duplicates. Absent until an upgrade from 0.7.0 has finished. */
+      duplicates: z.array(z.int()).readonly().optional(),
+    }),
   stores: true,
   payload: { list: "jobs", member: "data" },
 });
@@ -90,29 +93,31 @@ export const getJob = operation({
   ...jobRead,
   name: "jobs.get",
   summary: "Get a job. With `wait`, wait that long for it to complete or fail.",
-  input: z.strictObject({
-    ...oneJob,
-    wait: Wait.default(0),
-    /** The `after` cursor from the reply of `jobs.add`, or from the previous `jobs.get` with a wait. */
-    after: z
-      .string()
-      .regex(/^\d{1,15}$/, { error: "must be the `after` of an earlier reply" })
-      .transform(Number)
-      .optional(),
-  }),
-  output: z.union([
-    /** If the request had a `wait` above 0, the reply has the `after` to pass in the next request. */
-    z.strictObject({ queue: z.string(), ...shownJob, ...jobVersion, after: z.string().optional() }),
+  input: () =>
     z.strictObject({
-      queue: z.string(),
-      id: z.string(),
-      state: z.enum(["completed", "failed"]),
-      result: shownJob.result,
-      reason: shownJob.reason,
-      /** The job has been removed, so the reply has only its outcome. */
-      removed: z.literal(true),
+      ...oneJob,
+      wait: Wait.default(0),
+      /** The `after` cursor from the reply of `jobs.add`, or from the previous `jobs.get` with a wait. */
+      after: z
+        .string()
+        .regex(/^\d{1,15}$/, { error: "must be the `after` of an earlier reply" })
+        .transform(Number)
+        .optional(),
     }),
-  ]),
+  output: () =>
+    z.union([
+      /** If the request had a `wait` above 0, the reply has the `after` to pass in the next request. */
+      z.strictObject({ queue: z.string(), ...shownJob, ...jobVersion, after: z.string().optional() }),
+      z.strictObject({
+        queue: z.string(),
+        id: z.string(),
+        state: z.enum(["completed", "failed"]),
+        result: shownJob.result,
+        reason: shownJob.reason,
+        /** The job has been removed, so the reply has only its outcome. */
+        removed: z.literal(true),
+      }),
+    ]),
   errors: ["not_found", ...jobRead.errors],
 });
 
@@ -126,9 +131,9 @@ export const setJobData = operation({
   ...changeOfOne,
   name: "jobs.setData",
   summary: "Replace a job's data. An attempt that is under way keeps the old data.",
-  input: z.strictObject({ ...oneJob, data: AnyJson, ...ifVersion, ...numbered }),
+  input: () => z.strictObject({ ...oneJob, data: AnyJson, ...ifVersion, ...numbered }),
   /** The reply has the new `version` if the request had `if_version`. */
-  output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("changed"), ...jobVersion }),
+  output: () => z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("changed"), ...jobVersion }),
   errors: ["not_found", "version_mismatch", ...jobChange.errors],
   stores: true,
   payload: { whole: "data" },
@@ -141,24 +146,24 @@ export const retryJob = operation({
   ...changeOfOne,
   name: "jobs.retry",
   summary: "Run a failed or completed job again.",
-  input: z.strictObject({ ...oneJob, ...resetAttempts, ...ifVersion, ...numbered }),
-  output: MovedJob,
+  input: () => z.strictObject({ ...oneJob, ...resetAttempts, ...ifVersion, ...numbered }),
+  output: () => MovedJob,
 });
 
 export const promoteJob = operation({
   ...changeOfOne,
   name: "jobs.promote",
   summary: "End a job's delay.",
-  input: z.strictObject({ ...oneJob, ...ifVersion, ...numbered }),
-  output: MovedJob,
+  input: () => z.strictObject({ ...oneJob, ...ifVersion, ...numbered }),
+  output: () => MovedJob,
 });
 
 export const cancelJob = operation({
   ...changeOfOne,
   name: "jobs.cancel",
   summary: "Ask the worker of an active job to stop. If the worker dies first, the job fails.",
-  input: z.strictObject({ ...oneJob, reason: Reason.default(""), ...ifVersion, ...numbered }),
-  output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("cancelling") }),
+  input: () => z.strictObject({ ...oneJob, reason: Reason.default(""), ...ifVersion, ...numbered }),
+  output: () => z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("cancelling") }),
   reserved: true,
 });
 
@@ -166,8 +171,8 @@ export const removeJob = operation({
   ...changeOfOne,
   name: "jobs.remove",
   summary: "Remove a job with its children, unless one of them is running or its parent waits for it.",
-  input: z.strictObject({ ...oneJob, ...letParentRun, ...ifVersion, ...numbered }),
-  output: z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("removed") }),
+  input: () => z.strictObject({ ...oneJob, ...letParentRun, ...ifVersion, ...numbered }),
+  output: () => z.strictObject({ queue: z.string(), id: z.string(), status: z.literal("removed") }),
   reserved: true,
 });
 
@@ -178,8 +183,8 @@ export const readJobLogs = operation({
   ...jobRead,
   name: "jobs.logs",
   summary: "Read a job's log, the oldest row first.",
-  input: z.strictObject({ ...oneJob, ...page }),
-  output: z.strictObject({ ...paged, rows: z.array(z.string()).readonly() }),
+  input: () => z.strictObject({ ...oneJob, ...page }),
+  output: () => z.strictObject({ ...paged, rows: z.array(z.string()).readonly() }),
   errors: ["not_found", ...jobRead.errors],
 });
 
@@ -187,8 +192,8 @@ export const appendJobLog = operation({
   ...jobChange,
   name: "jobs.log",
   summary: "Append a row to a job's log.",
-  input: z.strictObject({ ...oneJob, row: z.string({ error: "must be text" }), ...numbered }),
-  output: z.strictObject({ queue: z.string(), id: z.string(), total: z.int() }),
+  input: () => z.strictObject({ ...oneJob, row: z.string({ error: "must be text" }), ...numbered }),
+  output: () => z.strictObject({ queue: z.string(), id: z.string(), total: z.int() }),
   errors: ["not_found", ...jobChange.errors],
   stores: true,
 });
@@ -197,25 +202,27 @@ export const listJobChildren = operation({
   ...jobRead,
   name: "jobs.children",
   summary: "List the children of a job in a flow, with their results.",
-  input: z.strictObject({
-    ...oneJob,
-    /** A child is `processed` once it has completed, and `ignored` if it has failed without failing its parent. */
-    kind: z.enum(CHILD_KINDS, { error: `must be one of ${CHILD_KINDS.join(", ")}` }).default("processed"),
-    ...page,
-  }),
-  output: z.strictObject({
-    ...paged,
-    children: z
-      .array(z.strictObject({ queue: z.string(), id: z.string(), result: shownJob.result, reason: shownJob.reason }))
-      .readonly(),
-  }),
+  input: () =>
+    z.strictObject({
+      ...oneJob,
+      /** A child is `processed` once it has completed, and `ignored` if it has failed without failing its parent. */
+      kind: z.enum(CHILD_KINDS, { error: `must be one of ${CHILD_KINDS.join(", ")}` }).default("processed"),
+      ...page,
+    }),
+  output: () =>
+    z.strictObject({
+      ...paged,
+      children: z
+        .array(z.strictObject({ queue: z.string(), id: z.string(), result: shownJob.result, reason: shownJob.reason }))
+        .readonly(),
+    }),
   errors: ["not_found", ...jobRead.errors],
 });
 
 const pausing = {
   ...jobChange,
-  input: z.strictObject({ queue: JobQueueName, ...numbered }),
-  output: z.strictObject({ queue: z.string(), paused: z.boolean() }),
+  input: () => z.strictObject({ queue: JobQueueName, ...numbered }),
+  output: () => z.strictObject({ queue: z.string(), paused: z.boolean() }),
   access: operatorAccess,
   audit: ["queue"],
   overwrites: true,

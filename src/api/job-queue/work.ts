@@ -25,29 +25,31 @@ export const claimJobs = operation({
   ...jobChange,
   name: "jobs.claim",
   summary: "Take jobs to run. With `wait`, wait that long for the first.",
-  input: z.strictObject({
-    queue: JobQueueName,
-    max: integer(1, limits.maxClaimedJobs).default(1),
-    wait: Wait.default(0),
-    /** Unless its attempt is ended or extended within this time, a job stalls and another worker gets it. */
-    visibility: Visibility.default(DEFAULT_VISIBILITY_MS),
-    /** The worker's name in listings. */
-    worker: text(limits.maxClientNameBytes).default("http"),
-    /** A job that stalls more often than this fails. */
-    max_stalls: Count.default(DEFAULT_MAX_STALLS),
-    /** Limits the rate at which the queue's jobs start, across all workers. */
-    limiter: StartLimit.optional(),
-    /** Limits each group, across all workers. */
-    group: z.strictObject(groupLimitInputs, { error: 'must be an object such as {"concurrency": 1}' }).optional(),
-    ...numbered,
-  }),
-  output: z.strictObject({
-    queue: z.string(),
-    jobs: z.array(z.strictObject({ ...shownJob, token: z.string() })).readonly(),
-    visibility_ms: z.int(),
-    /** Warnings for the worker to log, for example about a scheduler whose jobs need a BullMQ Worker. */
-    warnings: z.array(z.string()).readonly().optional(),
-  }),
+  input: () =>
+    z.strictObject({
+      queue: JobQueueName,
+      max: integer(1, limits.maxClaimedJobs).default(1),
+      wait: Wait.default(0),
+      /** Unless its attempt is ended or extended within this time, a job stalls and another worker gets it. */
+      visibility: Visibility.default(DEFAULT_VISIBILITY_MS),
+      /** The worker's name in listings. */
+      worker: text(limits.maxClientNameBytes).default("http"),
+      /** A job that stalls more often than this fails. */
+      max_stalls: Count.default(DEFAULT_MAX_STALLS),
+      /** Limits the rate at which the queue's jobs start, across all workers. */
+      limiter: StartLimit.optional(),
+      /** Limits each group, across all workers. */
+      group: z.strictObject(groupLimitInputs, { error: 'must be an object such as {"concurrency": 1}' }).optional(),
+      ...numbered,
+    }),
+  output: () =>
+    z.strictObject({
+      queue: z.string(),
+      jobs: z.array(z.strictObject({ ...shownJob, token: z.string() })).readonly(),
+      visibility_ms: z.int(),
+      /** Warnings for the worker to log, for example about a scheduler whose jobs need a BullMQ Worker. */
+      warnings: z.array(z.string()).readonly().optional(),
+    }),
   returnsPayload: true,
 });
 
@@ -63,7 +65,7 @@ const heldJob = { ...oneJob, token: Token, ...numbered };
  */
 const settlement = {
   ...jobChange,
-  output: MovedJob,
+  output: () => MovedJob,
   errors: ["stale_attempt", ...jobChange.errors],
   access: { ...jobChange.access, spared: true },
   reserved: true,
@@ -73,7 +75,7 @@ export const completeJob = operation({
   ...settlement,
   name: "jobs.complete",
   summary: "Complete a claimed job.",
-  input: z.strictObject({ ...heldJob, result: AnyJson.optional() }),
+  input: () => z.strictObject({ ...heldJob, result: AnyJson.optional() }),
   errors: ["wrong_job_state", ...settlement.errors],
   payload: { member: "result" },
 });
@@ -82,39 +84,42 @@ export const failJob = operation({
   ...settlement,
   name: "jobs.fail",
   summary: "Fail the attempt of a claimed job. The job runs again after its backoff if it has attempts left.",
-  input: z.strictObject({
-    ...heldJob,
-    reason: z.string({ error: "must be text" }).default("The worker gave no reason."),
-    stack: z.string({ error: "must be text" }).optional(),
-    /** `false` fails the job without further attempts. A cancelled job never gets another. */
-    retry: Switch.optional(),
-    /** Replaces the job's backoff for this attempt. */
-    delay: JobDelay.optional(),
-  }),
-  output: MovedJob.extend({ due_at_ms: shownJob.due_at_ms }),
+  input: () =>
+    z.strictObject({
+      ...heldJob,
+      reason: z.string({ error: "must be text" }).default("The worker gave no reason."),
+      stack: z.string({ error: "must be text" }).optional(),
+      /** `false` fails the job without further attempts. A cancelled job never gets another. */
+      retry: Switch.optional(),
+      /** Replaces the job's backoff for this attempt. */
+      delay: JobDelay.optional(),
+    }),
+  output: () => MovedJob.extend({ due_at_ms: shownJob.due_at_ms }),
 });
 
 export const releaseJob = operation({
   ...settlement,
   name: "jobs.release",
   summary: "Return a claimed job without using up an attempt.",
-  input: z.strictObject({ ...heldJob, delay: JobDelay.default(0) }),
+  input: () => z.strictObject({ ...heldJob, delay: JobDelay.default(0) }),
 });
 
 export const extendJob = operation({
   ...settlement,
   name: "jobs.extend",
   summary: "Keep a claimed job for another `visibility`, report its progress, and learn whether it was cancelled.",
-  input: z.strictObject({
-    ...heldJob,
-    visibility: Visibility.default(DEFAULT_VISIBILITY_MS),
-    progress: AnyJson.optional(),
-  }),
-  output: MovedJob.extend({
-    /** If true, the worker should stop its work and fail the job. */
-    cancelled: z.boolean(),
-    /** The reason of the cancellation. */
-    reason: z.string().optional(),
-  }),
+  input: () =>
+    z.strictObject({
+      ...heldJob,
+      visibility: Visibility.default(DEFAULT_VISIBILITY_MS),
+      progress: AnyJson.optional(),
+    }),
+  output: () =>
+    MovedJob.extend({
+      /** If true, the worker should stop its work and fail the job. */
+      cancelled: z.boolean(),
+      /** The reason of the cancellation. */
+      reason: z.string().optional(),
+    }),
   payload: { member: "progress" },
 });

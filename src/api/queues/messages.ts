@@ -23,26 +23,28 @@ import { attributeOutputs, originOutputs } from "./declared.ts";
 export const publishMessage = operation({
   name: "queues.publish",
   summary: "Publish any JSON value to a queue.",
-  input: z
-    .strictObject({
-      queue: QueueName,
-      data: MessageData,
-      ...messageOptions,
-      dedupe_id: DedupeId.optional(),
-      /** Whether the reply repeats the message. */
-      echo: Switch.default(true),
-      ...numbered,
-    })
-    .refine(outlivesDelay.check, outlivesDelay.params),
-  output: z.strictObject({
-    status: z.literal("produced"),
-    ...confirmed,
-    ...replicated,
-    message: z.unknown().optional(),
-    id: z.string(),
-    /** True if the dedupe id was already known. `id` is then the original message's id. */
-    duplicate: z.boolean(),
-  }),
+  input: () =>
+    z
+      .strictObject({
+        queue: QueueName,
+        data: MessageData,
+        ...messageOptions,
+        dedupe_id: DedupeId.optional(),
+        /** Whether the reply repeats the message. */
+        echo: Switch.default(true),
+        ...numbered,
+      })
+      .refine(outlivesDelay.check, outlivesDelay.params),
+  output: () =>
+    z.strictObject({
+      status: z.literal("produced"),
+      ...confirmed,
+      ...replicated,
+      message: z.unknown().optional(),
+      id: z.string(),
+      /** True if the dedupe id was already known. `id` is then the original message's id. */
+      duplicate: z.boolean(),
+    }),
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
@@ -55,28 +57,30 @@ export const publishMessage = operation({
 export const publishBatch = operation({
   name: "queues.publishBatch",
   summary: "Publish several messages atomically.",
-  input: z.strictObject({
-    queue: QueueName,
-    messages: z
-      .array(
-        z
-          .strictObject({ data: MessageData, ...messageOptions, dedupe_id: DedupeId.optional() })
-          .refine(outlivesDelay.check, outlivesDelay.params),
-        { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` },
-      )
-      .min(1, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` })
-      .max(limits.maxPublishMessages, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` }),
-    ...numbered,
-  }),
-  output: z.strictObject({
-    status: z.literal("produced"),
-    ...confirmed,
-    ...replicated,
-    /** In the order of the request. */
-    ids: z.array(z.string()).readonly(),
-    /** Zero-based positions of the messages whose dedupe ids were already known. */
-    duplicates: z.array(z.int()).readonly(),
-  }),
+  input: () =>
+    z.strictObject({
+      queue: QueueName,
+      messages: z
+        .array(
+          z
+            .strictObject({ data: MessageData, ...messageOptions, dedupe_id: DedupeId.optional() })
+            .refine(outlivesDelay.check, outlivesDelay.params),
+          { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` },
+        )
+        .min(1, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` })
+        .max(limits.maxPublishMessages, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` }),
+      ...numbered,
+    }),
+  output: () =>
+    z.strictObject({
+      status: z.literal("produced"),
+      ...confirmed,
+      ...replicated,
+      /** In the order of the request. */
+      ids: z.array(z.string()).readonly(),
+      /** Zero-based positions of the messages whose dedupe ids were already known. */
+      duplicates: z.array(z.int()).readonly(),
+    }),
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
@@ -112,23 +116,25 @@ const withFailures = {
 export const receiveMessage = operation({
   name: "queues.receive",
   summary: "Receive a message, waiting up to `wait` seconds for one.",
-  input: z.strictObject({
-    queue: QueueName,
-    wait: ReceiveWait.default(0),
-    /** Defaults to the queue's setting. */
-    visibility: Visibility.optional(),
-    ...withFailures,
-  }),
-  output: z.discriminatedUnion("status", [
+  input: () =>
     z.strictObject({
-      status: z.literal("consumed"),
-      ...confirmed,
-      ...delivery,
-      /** An alias of `data` for legacy clients. */
-      message: z.unknown(),
+      queue: QueueName,
+      wait: ReceiveWait.default(0),
+      /** Defaults to the queue's setting. */
+      visibility: Visibility.optional(),
+      ...withFailures,
     }),
-    z.strictObject({ status: z.literal("empty"), ...confirmed }),
-  ]),
+  output: () =>
+    z.discriminatedUnion("status", [
+      z.strictObject({
+        status: z.literal("consumed"),
+        ...confirmed,
+        ...delivery,
+        /** An alias of `data` for legacy clients. */
+        message: z.unknown(),
+      }),
+      z.strictObject({ status: z.literal("empty"), ...confirmed }),
+    ]),
   errors: changeErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "unsafe",
@@ -140,18 +146,20 @@ export const receiveMessage = operation({
 export const receiveBatch = operation({
   name: "queues.receiveBatch",
   summary: "Receive up to `max` messages, waiting up to `wait` seconds for the first.",
-  input: z.strictObject({
-    queue: QueueName,
-    max: ReceiveMax.default(1),
-    wait: ReceiveWait.default(0),
-    visibility: Visibility.optional(),
-    ...withFailures,
-  }),
-  output: z.strictObject({
-    status: z.enum(["consumed", "empty"]),
-    ...confirmed,
-    messages: z.array(z.strictObject(delivery)).readonly(),
-  }),
+  input: () =>
+    z.strictObject({
+      queue: QueueName,
+      max: ReceiveMax.default(1),
+      wait: ReceiveWait.default(0),
+      visibility: Visibility.optional(),
+      ...withFailures,
+    }),
+  output: () =>
+    z.strictObject({
+      status: z.enum(["consumed", "empty"]),
+      ...confirmed,
+      messages: z.array(z.strictObject(delivery)).readonly(),
+    }),
   errors: changeErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "unsafe",
@@ -165,46 +173,48 @@ const Tokens = z.array(AckToken, { error: tokensError }).max(limits.maxReceiveMe
 export const subscribe = operation({
   name: "queues.subscribe",
   summary: "Acknowledge a worker's finished messages and receive up to `credit` more, in one step.",
-  input: z.strictObject({
-    queue: QueueName,
-    /** A random id that identifies the worker. */
-    subscription: integer(1, Number.MAX_SAFE_INTEGER),
-    /** A counter that the worker increments whenever it may have missed a reply. */
-    epoch: integer(1, Number.MAX_SAFE_INTEGER),
-    /** The most messages that this request may deliver. */
-    credit: integer(0, limits.maxReceiveMessages),
-    wait: ReceiveWait.default(0),
-    visibility: Visibility.optional(),
-    ack_tokens: Tokens.optional(),
-    /**
-     * The deliveries that the worker still holds. If this is given, the worker is resuming, and its deliveries from
-     * lower epochs that are not listed return to the queue (rule U4).
-     */
-    held: Tokens.optional(),
-    ...withFailures,
-    /**
-     * The worker's description of itself, for the queue's list of workers. Send it with the first request, and then
-     * every few seconds.
-     */
-    worker: z
-      .strictObject({
-        name: text(limits.maxClientNameBytes),
-        /**
-         * The most messages that the worker holds at once. If this is above 1, a message that is suspected of crashing
-         * workers is delivered on its own, so that it cannot take others down with it (rule U5).
-         */
-        capacity: integer(1, limits.maxWorkerMessages),
-        /** Whether the worker is stopping. The queue lists a stopping worker only while the worker holds messages. */
-        stopping: Switch.default(false),
-      })
-      .optional(),
-  }),
-  output: z.strictObject({
-    ...confirmed,
-    /** One result per token of `ack_tokens`, in order. */
-    results: z.array(z.enum(["acknowledged", "stale_attempt", "unknown_receipt"])).readonly(),
-    messages: z.array(z.strictObject(delivery)).readonly(),
-  }),
+  input: () =>
+    z.strictObject({
+      queue: QueueName,
+      /** A random id that identifies the worker. */
+      subscription: integer(1, Number.MAX_SAFE_INTEGER),
+      /** A counter that the worker increments whenever it may have missed a reply. */
+      epoch: integer(1, Number.MAX_SAFE_INTEGER),
+      /** The most messages that this request may deliver. */
+      credit: integer(0, limits.maxReceiveMessages),
+      wait: ReceiveWait.default(0),
+      visibility: Visibility.optional(),
+      ack_tokens: Tokens.optional(),
+      /**
+       * The deliveries that the worker still holds. If this is given, the worker is resuming, and its deliveries from
+       * lower epochs that are not listed return to the queue (rule U4).
+       */
+      held: Tokens.optional(),
+      ...withFailures,
+      /**
+       * The worker's description of itself, for the queue's list of workers. Send it with the first request, and then
+       * every few seconds.
+       */
+      worker: z
+        .strictObject({
+          name: text(limits.maxClientNameBytes),
+          /**
+           * The most messages that the worker holds at once. If this is above 1, a message that is suspected of crashing
+           * workers is delivered on its own, so that it cannot take others down with it (rule U5).
+           */
+          capacity: integer(1, limits.maxWorkerMessages),
+          /** Whether the worker is stopping. The queue lists a stopping worker only while the worker holds messages. */
+          stopping: Switch.default(false),
+        })
+        .optional(),
+    }),
+  output: () =>
+    z.strictObject({
+      ...confirmed,
+      /** One result per token of `ack_tokens`, in order. */
+      results: z.array(z.enum(["acknowledged", "stale_attempt", "unknown_receipt"])).readonly(),
+      messages: z.array(z.strictObject(delivery)).readonly(),
+    }),
   errors: changeErrors,
   access: {
     role: "writer",

@@ -72,26 +72,27 @@ const access = { scope: "queues", names: ({ queue }: { readonly queue: string })
 export const setPush = operation({
   name: "queues.setPush",
   summary: "Make the cluster POST each message to a URL. It replaces the queue's whole earlier push.",
-  input: z.strictObject({
-    queue: QueueName,
-    url: Url,
-    /** The key for signing the requests, according to the Standard Webhooks specification. */
-    secret: Secret,
-    /** Adds a second signature during a rotation. */
-    previous_secret: Secret.optional(),
-    headers: Headers.optional(),
-    /** The maximum number of concurrent requests to the endpoint, from all nodes together. */
-    concurrency: integer(1, limits.maxPushConcurrency).default(10),
-    /** How long the endpoint may take to answer. */
-    request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),
-    /**
-     * How many unanswered requests ("misses") a message may have before further ones count as failed deliveries. A miss
-     * that took 10 s counts twice. The default is 7 for timeouts, and 20 for the other kinds.
-     */
-    free_misses: integer(0, limits.maxFreeMisses).optional(),
-    ...numbered,
-  }),
-  output: z.strictObject({ status: z.enum(["changed", "unchanged"]), ...confirmed, ...shown }),
+  input: () =>
+    z.strictObject({
+      queue: QueueName,
+      url: Url,
+      /** The key for signing the requests, according to the Standard Webhooks specification. */
+      secret: Secret,
+      /** Adds a second signature during a rotation. */
+      previous_secret: Secret.optional(),
+      headers: Headers.optional(),
+      /** The maximum number of concurrent requests to the endpoint, from all nodes together. */
+      concurrency: integer(1, limits.maxPushConcurrency).default(10),
+      /** How long the endpoint may take to answer. */
+      request_timeout: duration(limits.minPushTimeoutMs, limits.maxPushTimeoutMs).default(30_000),
+      /**
+       * How many unanswered requests ("misses") a message may have before further ones count as failed deliveries. A miss
+       * that took 10 s counts twice. The default is 7 for timeouts, and 20 for the other kinds.
+       */
+      free_misses: integer(0, limits.maxFreeMisses).optional(),
+      ...numbered,
+    }),
+  output: () => z.strictObject({ status: z.enum(["changed", "unchanged"]), ...confirmed, ...shown }),
   errors: ["push_not_allowed", ...numberedErrors],
   // This needs an operator, because a push sends the queue's data elsewhere and outlives the token that set it.
   access: { role: "operator", ...access },
@@ -103,20 +104,21 @@ export const setPush = operation({
 export const readPush = operation({
   name: "queues.push",
   summary: "Get a queue's push and the state of its endpoint, without secrets.",
-  input: z.strictObject({ queue: QueueName }),
-  output: z.strictObject({
-    ...confirmed,
-    push: z
-      .strictObject({
-        ...shown,
-        state: PushState,
-        /** When the state last changed, other than between `throttled` and `down`. */
-        since_ms: z.int(),
-        in_flight: z.int(),
-        last_failure: z.strictObject({ at_ms: z.int(), reason: z.string() }).nullable(),
-      })
-      .nullable(),
-  }),
+  input: () => z.strictObject({ queue: QueueName }),
+  output: () =>
+    z.strictObject({
+      ...confirmed,
+      push: z
+        .strictObject({
+          ...shown,
+          state: PushState,
+          /** When the state last changed, other than between `throttled` and `down`. */
+          since_ms: z.int(),
+          in_flight: z.int(),
+          last_failure: z.strictObject({ at_ms: z.int(), reason: z.string() }).nullable(),
+        })
+        .nullable(),
+    }),
   errors: readErrors,
   access: { role: "reader", ...access },
   retry: "read",
@@ -126,8 +128,8 @@ export const readPush = operation({
 export const stopPush = operation({
   name: "queues.stopPush",
   summary: "Stop pushing. The messages stay in the queue, and the requests under way may still finish.",
-  input: z.strictObject({ queue: QueueName, ...numbered }),
-  output: z.strictObject({ status: z.enum(["stopped", "absent"]), ...confirmed }),
+  input: () => z.strictObject({ queue: QueueName, ...numbered }),
+  output: () => z.strictObject({ status: z.enum(["stopped", "absent"]), ...confirmed }),
   errors: numberedErrors,
   access: { role: "operator", ...access },
   retry: "request_id",

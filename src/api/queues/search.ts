@@ -59,23 +59,25 @@ const FoundMessage = z.strictObject({
 export const searchMessages = operation({
   name: "queues.search",
   summary: "Find messages by their data, their last failure or their time.",
-  input: z
-    .strictObject({
-      ...search,
-      id: MessageId.optional(),
-      /** Without it, all states are searched. */
-      state: MessageState.optional(),
-      /** The order within each state and priority. `newest` begins with the dead letters, the latest failure first. */
-      order: SearchOrder.default("oldest"),
-      /** The most matches in one reply. */
-      limit: Page.default(DEFAULT_MATCHES),
-    })
-    .superRefine(checkFilter),
-  output: z.strictObject({
-    ...confirmed,
-    messages: z.array(FoundMessage).readonly(),
-    ...searchProgress,
-  }),
+  input: () =>
+    z
+      .strictObject({
+        ...search,
+        id: MessageId.optional(),
+        /** Without it, all states are searched. */
+        state: MessageState.optional(),
+        /** The order within each state and priority. `newest` begins with the dead letters, the latest failure first. */
+        order: SearchOrder.default("oldest"),
+        /** The most matches in one reply. */
+        limit: Page.default(DEFAULT_MATCHES),
+      })
+      .superRefine(checkFilter),
+  output: () =>
+    z.strictObject({
+      ...confirmed,
+      messages: z.array(FoundMessage).readonly(),
+      ...searchProgress,
+    }),
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -87,8 +89,8 @@ export const searchMessages = operation({
 export const groupErrors = operation({
   name: "queues.errors",
   summary: "Count a queue's dead letters, or its failed messages in another state, by their error.",
-  input: z.strictObject({ ...search, state: MessageState.default("dead") }).superRefine(checkFilter),
-  output: z.strictObject({ ...confirmed, groups: ErrorGroups, ...searchProgress }),
+  input: () => z.strictObject({ ...search, state: MessageState.default("dead") }).superRefine(checkFilter),
+  output: () => z.strictObject({ ...confirmed, groups: ErrorGroups, ...searchProgress }),
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -120,8 +122,8 @@ const AUDITED = ["queue", "conditions", "field", "since_ms", "until_ms", "dry_ru
 export const redriveMatches = operation({
   name: "queues.redriveMatches",
   summary: "Make the dead letters that match a filter ready again.",
-  input: z.strictObject(change).superRefine(checkFilter).transform(withConditions),
-  output: Changed,
+  input: () => z.strictObject(change).superRefine(checkFilter).transform(withConditions),
+  output: () => Changed,
   errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "key",
@@ -133,25 +135,26 @@ export const redriveMatches = operation({
 export const dropMatches = operation({
   name: "queues.dropMatches",
   summary: "Drop the ready, delayed and dead messages that match a filter.",
-  input: z
-    .strictObject({
-      ...change,
-      /** Without a state, a filter by error selects only dead letters. Other filters select all three states. */
-      state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
-      /** Set this together with `state` to drop all messages in that state, without any other condition. */
-      all: Switch.default(false),
-    })
-    .superRefine(checkFilter)
-    .refine((input) => withConditions(input).conditions.length > 0 || (input.all && input.state !== undefined), {
-      error:
-        "or `anywhere`, `field`, `error`, `error_group`, `since_ms` or `until_ms` is required: a purge drops all messages",
-      path: ["text"],
-    })
-    .transform((input) => ({
-      ...withConditions(input),
-      state: input.state ?? (selectsByError(input) ? ("dead" as const) : undefined),
-    })),
-  output: Changed,
+  input: () =>
+    z
+      .strictObject({
+        ...change,
+        /** Without a state, a filter by error selects only dead letters. Other filters select all three states. */
+        state: z.enum(["ready", "delayed", "dead"], { error: 'must be "ready", "delayed" or "dead"' }).optional(),
+        /** Set this together with `state` to drop all messages in that state, without any other condition. */
+        all: Switch.default(false),
+      })
+      .superRefine(checkFilter)
+      .refine((input) => withConditions(input).conditions.length > 0 || (input.all && input.state !== undefined), {
+        error:
+          "or `anywhere`, `field`, `error`, `error_group`, `since_ms` or `until_ms` is required: a purge drops all messages",
+        path: ["text"],
+      })
+      .transform((input) => ({
+        ...withConditions(input),
+        state: input.state ?? (selectsByError(input) ? ("dead" as const) : undefined),
+      })),
+  output: () => Changed,
   errors: changeErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "key",

@@ -48,8 +48,8 @@ function replies<const Done extends string>(done: readonly [Done, ...Done[]]) {
 export const ackMessages = operation({
   name: "queues.ack",
   summary: "Acknowledge a delivery and delete its message.",
-  input: z.strictObject(tokens).refine(oneOrMore.check, oneOrMore.params),
-  output: replies(["acknowledged"]),
+  input: () => z.strictObject(tokens).refine(oneOrMore.check, oneOrMore.params),
+  output: () => replies(["acknowledged"]),
   errors,
   access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
   retry: "request_id",
@@ -60,32 +60,33 @@ export const ackMessages = operation({
 export const nackMessages = operation({
   name: "queues.nack",
   summary: "Report a failed delivery. The message is redelivered after `delay` seconds or the queue's backoff.",
-  input: z
-    .strictObject({
-      ...tokens,
-      delay: duration(0, limits.maxDelayMs).optional(),
-      /** Why the delivery failed. It is shown with the message, even after dead-lettering. */
-      reason: Reason.optional(),
-      /** Processing never began or was called off: requeue the message at once and count no failure (rule U1). */
-      unstarted: Switch.default(false),
-      /** A retry cannot help: make the message a dead letter at once. */
-      dead_letter: Switch.default(false),
-    })
-    .refine(oneOrMore.check, oneOrMore.params)
-    .refine(({ delay, unstarted }) => delay === undefined || !unstarted, {
-      error: "cannot be combined with `unstarted`, which requeues the message at once",
-      path: ["delay"],
-    })
-    .refine(({ reason, unstarted }) => reason === undefined || !unstarted, {
-      error: "cannot be combined with `unstarted`, which records no failure",
-      path: ["reason"],
-    })
-    .refine(({ dead_letter, delay, unstarted }) => !dead_letter || (delay === undefined && !unstarted), {
-      error: "cannot be combined with `delay` or `unstarted`, which requeue the message",
-      path: ["dead_letter"],
-    }),
+  input: () =>
+    z
+      .strictObject({
+        ...tokens,
+        delay: duration(0, limits.maxDelayMs).optional(),
+        /** Why the delivery failed. It is shown with the message, even after dead-lettering. */
+        reason: Reason.optional(),
+        /** Processing never began or was called off: requeue the message at once and count no failure (rule U1). */
+        unstarted: Switch.default(false),
+        /** A retry cannot help: make the message a dead letter at once. */
+        dead_letter: Switch.default(false),
+      })
+      .refine(oneOrMore.check, oneOrMore.params)
+      .refine(({ delay, unstarted }) => delay === undefined || !unstarted, {
+        error: "cannot be combined with `unstarted`, which requeues the message at once",
+        path: ["delay"],
+      })
+      .refine(({ reason, unstarted }) => reason === undefined || !unstarted, {
+        error: "cannot be combined with `unstarted`, which records no failure",
+        path: ["reason"],
+      })
+      .refine(({ dead_letter, delay, unstarted }) => !dead_letter || (delay === undefined && !unstarted), {
+        error: "cannot be combined with `delay` or `unstarted`, which requeue the message",
+        path: ["dead_letter"],
+      }),
   /** `dead_lettered`: the message reached `max_deliveries` or had expired, or the nack set `dead_letter`. */
-  output: replies(["returned", "dead_lettered"]),
+  output: () => replies(["returned", "dead_lettered"]),
   errors,
   access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
   retry: "request_id",
@@ -98,10 +99,11 @@ const DEFAULT_EXTENSION_MS = 30_000;
 export const extendMessages = operation({
   name: "queues.extend",
   summary: "Extend a delivery: its ack_token stays valid for `visibility` seconds from now.",
-  input: z
-    .strictObject({ ...tokens, visibility: Visibility.default(DEFAULT_EXTENSION_MS) })
-    .refine(oneOrMore.check, oneOrMore.params),
-  output: replies(["extended"]),
+  input: () =>
+    z
+      .strictObject({ ...tokens, visibility: Visibility.default(DEFAULT_EXTENSION_MS) })
+      .refine(oneOrMore.check, oneOrMore.params),
+  output: () => replies(["extended"]),
   errors,
   access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
   retry: "request_id",

@@ -53,8 +53,8 @@ const figures = {
 export const queueStatistics = operation({
   name: "queues.stats",
   summary: "Get a queue's message counts and lifetime counters.",
-  input: z.strictObject({ queue: QueueName }),
-  output: z.strictObject({ ...figures, node: z.string(), durability: Durability }),
+  input: () => z.strictObject({ queue: QueueName }),
+  output: () => z.strictObject({ ...figures, node: z.string(), durability: Durability }),
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -64,30 +64,31 @@ export const queueStatistics = operation({
 export const listWorkers = operation({
   name: "queues.workers",
   summary: "List a queue's workers by name.",
-  input: z.strictObject({ queue: QueueName }),
-  output: z.strictObject({
-    ...confirmed,
-    workers: z
-      .array(
-        z.strictObject({
-          /** The name of the worker's client. */
-          name: z.string(),
-          /** Tells apart the workers of one client. */
-          subscription: z.int(),
-          /** The messages that it holds, running or prefetched. */
-          in_flight: z.int(),
-          /** The most messages that it holds at once. */
-          capacity: z.int(),
-          /** The worker is stopping, and takes no more messages. */
-          stopping: z.boolean(),
-          /** The time since its last report. */
-          last_seen_ms: z.int(),
-        }),
-      )
-      .readonly(),
-    /** Whether the queue has more workers than a reply lists. */
-    truncated: z.boolean(),
-  }),
+  input: () => z.strictObject({ queue: QueueName }),
+  output: () =>
+    z.strictObject({
+      ...confirmed,
+      workers: z
+        .array(
+          z.strictObject({
+            /** The name of the worker's client. */
+            name: z.string(),
+            /** Tells apart the workers of one client. */
+            subscription: z.int(),
+            /** The messages that it holds, running or prefetched. */
+            in_flight: z.int(),
+            /** The most messages that it holds at once. */
+            capacity: z.int(),
+            /** The worker is stopping, and takes no more messages. */
+            stopping: z.boolean(),
+            /** The time since its last report. */
+            last_seen_ms: z.int(),
+          }),
+        )
+        .readonly(),
+      /** Whether the queue has more workers than a reply lists. */
+      truncated: z.boolean(),
+    }),
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -97,19 +98,21 @@ export const listWorkers = operation({
 export const listQueues = operation({
   name: "queues.list",
   summary: "List queues by name, a page at a time.",
-  input: z.strictObject({
-    prefix: NamePart.default(""),
-    /** The last name of the previous page. */
-    after: NamePart.default(""),
-    limit: Page.default(DEFAULT_PAGE),
-  }),
-  output: z.strictObject({
-    queues: z.array(z.strictObject(figures)).readonly(),
-    /** The `after` of the next page, if there is one. */
-    next: z.string().optional(),
-    node: z.string(),
-    durability: Durability,
-  }),
+  input: () =>
+    z.strictObject({
+      prefix: NamePart.default(""),
+      /** The last name of the previous page. */
+      after: NamePart.default(""),
+      limit: Page.default(DEFAULT_PAGE),
+    }),
+  output: () =>
+    z.strictObject({
+      queues: z.array(z.strictObject(figures)).readonly(),
+      /** The `after` of the next page, if there is one. */
+      next: z.string().optional(),
+      node: z.string(),
+      durability: Durability,
+    }),
   errors: readErrors,
   // The request names no queue to check. Instead, the reply leaves out the queues that the token may not see.
   access: { role: "reader", scope: "queues", names: () => [] },
@@ -137,8 +140,8 @@ const Messages = z.strictObject({
 export const browseMessages = operation({
   name: "queues.browse",
   summary: "List messages without receiving them.",
-  input: z.strictObject({ ...page, state: MessageState.default("ready") }),
-  output: Messages,
+  input: () => z.strictObject({ ...page, state: MessageState.default("ready") }),
+  output: () => Messages,
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -149,8 +152,8 @@ export const browseMessages = operation({
 export const deadMessages = operation({
   name: "queues.dead",
   summary: "List dead letters: messages that failed or expired.",
-  input: z.strictObject(page),
-  output: Messages,
+  input: () => z.strictObject(page),
+  output: () => Messages,
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -161,24 +164,25 @@ export const deadMessages = operation({
 export const largestQueues = operation({
   name: "queues.largest",
   summary: "List the queues and job queues that take the most space on the nodes, the largest first.",
-  input: z.strictObject({}),
-  output: z.strictObject({
-    queues: z
-      .array(
-        z.strictObject({
-          /** A job queue's name is `PREFIX:NAME`. */
-          queue: z.string(),
-          kind: z.enum(["messages", "jobs"]),
-          /** Includes a job queue's events. */
-          bytes: z.int(),
-          /** What takes most of the queue's bytes: `live` or `dead` messages, `events`, or the jobs in one state. */
-          mostly: z.string(),
-          /** Present if a job queue has reached its size limit. Such queues come first. */
-          full: z.boolean().optional(),
-        }),
-      )
-      .readonly(),
-  }),
+  input: () => z.strictObject({}),
+  output: () =>
+    z.strictObject({
+      queues: z
+        .array(
+          z.strictObject({
+            /** A job queue's name is `PREFIX:NAME`. */
+            queue: z.string(),
+            kind: z.enum(["messages", "jobs"]),
+            /** Includes a job queue's events. */
+            bytes: z.int(),
+            /** What takes most of the queue's bytes: `live` or `dead` messages, `events`, or the jobs in one state. */
+            mostly: z.string(),
+            /** Present if a job queue has reached its size limit. Such queues come first. */
+            full: z.boolean().optional(),
+          }),
+        )
+        .readonly(),
+    }),
   errors: readErrors,
   access: { role: "reader", scope: "all" },
   retry: "read",

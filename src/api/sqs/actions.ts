@@ -195,8 +195,8 @@ export const shortenRetention = action(
 export const readCredentials = operation({
   name: "sqs.credentials",
   summary: "Get the access key id and the secret with which SQS clients act as the request's token.",
-  input: z.strictObject({}),
-  output: z.strictObject({ access_key_id: z.string(), secret_access_key: z.string() }),
+  input: () => z.strictObject({}),
+  output: () => z.strictObject({ access_key_id: z.string(), secret_access_key: z.string() }),
   errors: ["forbidden"],
   access: { role: "reader", scope: "queues", names: () => [], alwaysNeedsToken: true },
   retry: "read",

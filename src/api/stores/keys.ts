@@ -28,8 +28,8 @@ export const getKey = operation({
   ...storeRead,
   name: "stores.get",
   summary: "Get a key's value and version.",
-  input: z.strictObject(oneKey),
-  output: z.strictObject({ store: z.string(), ...entry }),
+  input: () => z.strictObject(oneKey),
+  output: () => z.strictObject({ store: z.string(), ...entry }),
   errors: ["not_found", ...storeRead.errors],
   returnsPayload: true,
 });
@@ -40,17 +40,19 @@ export const readKeys = operation({
   ...storeRead,
   name: "stores.read",
   summary: "Read several keys atomically.",
-  input: z.strictObject({
-    store: StoreName,
-    keys: z.array(Key, { error: keysError }).min(1, { error: keysError }).max(limits.maxStoreReadKeys, {
-      error: keysError,
+  input: () =>
+    z.strictObject({
+      store: StoreName,
+      keys: z.array(Key, { error: keysError }).min(1, { error: keysError }).max(limits.maxStoreReadKeys, {
+        error: keysError,
+      }),
     }),
-  }),
-  output: z.strictObject({
-    store: z.string(),
-    /** In the order of the request. A key that does not exist has no `value`, and the version `none`. */
-    entries: z.array(z.strictObject({ ...entry, value: z.unknown().optional() })).readonly(),
-  }),
+  output: () =>
+    z.strictObject({
+      store: z.string(),
+      /** In the order of the request. A key that does not exist has no `value`, and the version `none`. */
+      entries: z.array(z.strictObject({ ...entry, value: z.unknown().optional() })).readonly(),
+    }),
   returnsPayload: true,
 });
 
@@ -58,8 +60,8 @@ export const setKey = operation({
   ...storeChange,
   name: "stores.set",
   summary: "Set a key to any JSON value.",
-  input: z.strictObject({ ...oneKey, value: AnyJson, ...setOptions, ...numbered }),
-  output: z.strictObject(written),
+  input: () => z.strictObject({ ...oneKey, value: AnyJson, ...setOptions, ...numbered }),
+  output: () => z.strictObject(written),
   errors: ["version_mismatch", ...storeChange.errors],
   stores: true,
   payload: { whole: "value" },
@@ -69,8 +71,8 @@ export const deleteKey = operation({
   ...storeChange,
   name: "stores.delete",
   summary: "Delete a key.",
-  input: z.strictObject({ ...oneKey, if_version: Version.optional(), ...numbered }),
-  output: z.strictObject({ store: z.string(), key: z.string(), existed: z.boolean() }),
+  input: () => z.strictObject({ ...oneKey, if_version: Version.optional(), ...numbered }),
+  output: () => z.strictObject({ store: z.string(), key: z.string(), existed: z.boolean() }),
   errors: ["version_mismatch", ...storeChange.errors],
 });
 
@@ -78,10 +80,9 @@ export const incrementKey = operation({
   ...storeChange,
   name: "stores.increment",
   summary: "Add to a key's integer value, unless the result would be outside the bounds.",
-  input: z
-    .strictObject({ ...oneKey, ...incrementOptions, ...numbered })
-    .refine(orderedBounds.check, orderedBounds.params),
-  output: z.strictObject({ ...written, value: z.int() }),
+  input: () =>
+    z.strictObject({ ...oneKey, ...incrementOptions, ...numbered }).refine(orderedBounds.check, orderedBounds.params),
+  output: () => z.strictObject({ ...written, value: z.int() }),
   errors: ["out_of_range", "not_integer", ...storeChange.errors],
 });
 
@@ -89,26 +90,28 @@ export const listKeys = operation({
   ...storeRead,
   name: "stores.list",
   summary: "List keys in the order of their UTF-8 bytes, a page at a time.",
-  input: z.strictObject({
-    store: StoreName,
-    prefix: KeyPart.default(""),
-    /** Exclusive bounds, which only narrow the prefix. */
-    after: KeyPart.default(""),
-    before: KeyPart.optional(),
-    reverse: Switch.default(false),
-    limit: ReadLimit.default(DEFAULT_PAGE),
-    /** Leaves out the values. */
-    keys_only: Switch.default(false),
-  }),
-  output: z.strictObject({
-    store: z.string(),
-    /** `bytes` is the size of the value. A page that is not the last can be shorter than `limit`, or empty. */
-    entries: z.array(z.strictObject({ ...entry, value: z.unknown().optional(), bytes: z.int() })).readonly(),
-    /** The `after` of the next page, or its `before` with `reverse`. Absent on the last page. */
-    next: z.string().optional(),
-    /** The page shows every change up to this position, and no later one. */
-    position: z.string(),
-  }),
+  input: () =>
+    z.strictObject({
+      store: StoreName,
+      prefix: KeyPart.default(""),
+      /** Exclusive bounds, which only narrow the prefix. */
+      after: KeyPart.default(""),
+      before: KeyPart.optional(),
+      reverse: Switch.default(false),
+      limit: ReadLimit.default(DEFAULT_PAGE),
+      /** Leaves out the values. */
+      keys_only: Switch.default(false),
+    }),
+  output: () =>
+    z.strictObject({
+      store: z.string(),
+      /** `bytes` is the size of the value. A page that is not the last can be shorter than `limit`, or empty. */
+      entries: z.array(z.strictObject({ ...entry, value: z.unknown().optional(), bytes: z.int() })).readonly(),
+      /** The `after` of the next page, or its `before` with `reverse`. Absent on the last page. */
+      next: z.string().optional(),
+      /** The page shows every change up to this position, and no later one. */
+      position: z.string(),
+    }),
   returnsPayload: true,
 });
 
@@ -116,26 +119,28 @@ export const readChanges = operation({
   ...storeRead,
   name: "stores.changes",
   summary: "Read a store's changes after a position, waiting up to `wait` seconds for the first.",
-  input: z.strictObject({
-    store: StoreName,
-    prefix: KeyPart.default(""),
-    /** If omitted, the read begins now. */
-    after: Position.optional(),
-    wait: ReceiveWait.default(0),
-  }),
-  output: z.strictObject({
-    store: z.string(),
-    /**
-     * Whole transactions, oldest first. The changes of one transaction have the same version, which is also a position.
-     * A key that was deleted or has expired has no `value`.
-     */
-    changes: z.array(z.strictObject({ ...entry, value: z.unknown().optional() })).readonly(),
-    /** The `after` of the next read. It also advances when there are no changes. Positions are rising integers. */
-    next: z.string(),
-    /** Changes between `after` and `next` may be missing, so list the keys again. Such a reply has no changes. */
-    gap: z.boolean(),
-    /** Whether the read has stopped at a limit before the latest change. */
-    more: z.boolean(),
-  }),
+  input: () =>
+    z.strictObject({
+      store: StoreName,
+      prefix: KeyPart.default(""),
+      /** If omitted, the read begins now. */
+      after: Position.optional(),
+      wait: ReceiveWait.default(0),
+    }),
+  output: () =>
+    z.strictObject({
+      store: z.string(),
+      /**
+       * Whole transactions, oldest first. The changes of one transaction have the same version, which is also a position.
+       * A key that was deleted or has expired has no `value`.
+       */
+      changes: z.array(z.strictObject({ ...entry, value: z.unknown().optional() })).readonly(),
+      /** The `after` of the next read. It also advances when there are no changes. Positions are rising integers. */
+      next: z.string(),
+      /** Changes between `after` and `next` may be missing, so list the keys again. Such a reply has no changes. */
+      gap: z.boolean(),
+      /** Whether the read has stopped at a limit before the latest change. */
+      more: z.boolean(),
+    }),
   returnsPayload: true,
 });

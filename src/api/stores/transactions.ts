@@ -96,8 +96,8 @@ export const commitTransaction = operation({
   ...storeChange,
   name: "stores.transaction",
   summary: "Commit checks, writes, messages, events, jobs and acks as one, or not at all.",
-  input: z.strictObject({ store: StoreName, ...transactionInputs, ...numbered }),
-  output: z.strictObject({ store: z.string(), ...committed }),
+  input: () => z.strictObject({ store: StoreName, ...transactionInputs, ...numbered }),
+  output: () => z.strictObject({ store: z.string(), ...committed }),
   errors: [
     "version_mismatch",
     "out_of_range",
@@ -117,37 +117,39 @@ export const commitBatch = operation({
   ...storeChange,
   name: "stores.batch",
   summary: "Run several transactions in their order. Each commits or fails by itself.",
-  input: z.strictObject({
-    store: StoreName,
-    transactions: z
-      .array(z.strictObject(transactionInputs), { error: batchError })
-      .min(1, { error: batchError })
-      .refine((all) => all.reduce((sum, each) => sum + each.operations.length, 0) <= limits.maxStoreBatchOperations, {
-        error: batchError,
-      }),
-    ...numbered,
-  }),
-  output: z.strictObject({
-    store: z.string(),
-    /**
-     * In the order of the request. `error` is what the transaction would have got in a request of its own. After the
-     * temporary limits `maxLanes` and `maxLaneBytes`, all later transactions get the same error: send them again.
-     */
-    results: z
-      .array(
-        z.union([
-          z.strictObject(committed),
-          z.strictObject({
-            error: z.strictObject({
-              code: z.string(),
-              message: z.string(),
-              details: z.record(z.string(), z.unknown()).optional(),
+  input: () =>
+    z.strictObject({
+      store: StoreName,
+      transactions: z
+        .array(z.strictObject(transactionInputs), { error: batchError })
+        .min(1, { error: batchError })
+        .refine((all) => all.reduce((sum, each) => sum + each.operations.length, 0) <= limits.maxStoreBatchOperations, {
+          error: batchError,
+        }),
+      ...numbered,
+    }),
+  output: () =>
+    z.strictObject({
+      store: z.string(),
+      /**
+       * In the order of the request. `error` is what the transaction would have got in a request of its own. After the
+       * temporary limits `maxLanes` and `maxLaneBytes`, all later transactions get the same error: send them again.
+       */
+      results: z
+        .array(
+          z.union([
+            z.strictObject(committed),
+            z.strictObject({
+              error: z.strictObject({
+                code: z.string(),
+                message: z.string(),
+                details: z.record(z.string(), z.unknown()).optional(),
+              }),
             }),
-          }),
-        ]),
-      )
-      .readonly(),
-  }),
+          ]),
+        )
+        .readonly(),
+    }),
   access: {
     role: "writer",
     ...ofStore,

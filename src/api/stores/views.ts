@@ -23,45 +23,48 @@ export const storeStatistics = operation({
   ...storeRead,
   name: "stores.stats",
   summary: "Get a store's size, and the effects that wait for their targets. An unknown store appears empty.",
-  input: z.strictObject({ store: StoreName }),
-  output: z.strictObject({
-    ...storeFigures,
-    /** The targets for which effects wait, the longest wait first. */
-    targets: z
-      .array(
-        z.strictObject({
-          kind: z.enum(["queue", "topic", "jobs"]),
-          target: z.string(),
-          effects: z.int(),
-          bytes: z.int(),
-          /** The age of the oldest effect. */
-          age_ms: z.int(),
-          /** The limit by which the target refuses the next effect, and what to do about it. */
-          blocked_by: z.string().optional(),
-          advice: z.string().optional(),
-        }),
-      )
-      .readonly(),
-  }),
+  input: () => z.strictObject({ store: StoreName }),
+  output: () =>
+    z.strictObject({
+      ...storeFigures,
+      /** The targets for which effects wait, the longest wait first. */
+      targets: z
+        .array(
+          z.strictObject({
+            kind: z.enum(["queue", "topic", "jobs"]),
+            target: z.string(),
+            effects: z.int(),
+            bytes: z.int(),
+            /** The age of the oldest effect. */
+            age_ms: z.int(),
+            /** The limit by which the target refuses the next effect, and what to do about it. */
+            blocked_by: z.string().optional(),
+            advice: z.string().optional(),
+          }),
+        )
+        .readonly(),
+    }),
 });
 
 export const listStores = operation({
   ...storeRead,
   name: "stores.names",
   summary: "List stores by name, a page at a time.",
-  input: z.strictObject({
-    prefix: NamePart.default(""),
-    /** The last name of the previous page. */
-    after: NamePart.default(""),
-    limit: PageLimit.default(DEFAULT_PAGE),
-    /** Lists only the stores that have blocked effects. */
-    blocked: Switch.default(false),
-  }),
-  output: z.strictObject({
-    stores: z.array(z.strictObject(storeFigures)).readonly(),
-    /** The `after` of the next page, if there is one. */
-    next: z.string().optional(),
-  }),
+  input: () =>
+    z.strictObject({
+      prefix: NamePart.default(""),
+      /** The last name of the previous page. */
+      after: NamePart.default(""),
+      limit: PageLimit.default(DEFAULT_PAGE),
+      /** Lists only the stores that have blocked effects. */
+      blocked: Switch.default(false),
+    }),
+  output: () =>
+    z.strictObject({
+      stores: z.array(z.strictObject(storeFigures)).readonly(),
+      /** The `after` of the next page, if there is one. */
+      next: z.string().optional(),
+    }),
   // The request names no store to check. Instead, the reply leaves out the stores that the token may not see.
   access: { role: "reader", scope: "stores", names: () => [] },
 });
@@ -70,8 +73,8 @@ export const deleteStore = operation({
   ...storeChange,
   name: "stores.drop",
   summary: "Delete a store with all its keys and dedupe ids. Its committed effects still reach their targets.",
-  input: z.strictObject({ store: StoreName, ...numbered }),
-  output: z.strictObject({ status: z.literal("deleted"), store: z.string(), keys: z.int() }),
+  input: () => z.strictObject({ store: StoreName, ...numbered }),
+  output: () => z.strictObject({ status: z.literal("deleted"), store: z.string(), keys: z.int() }),
   access: { role: "operator", ...ofStore },
   audit: ["store", "keys"],
 });

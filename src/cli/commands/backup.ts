@@ -9,12 +9,12 @@ import { deleteOlderBackups, nameBackup, takeFromOutbox } from "../../node/offli
 import {
   type Encoder,
   NoBackupError,
-  refuseFile,
   saveBackup,
   type SavedBackup,
   streamBackup,
   verifyStored,
 } from "../../node/offline/save-backup.ts";
+import { refuseFile } from "../../node/offline/partial-file.ts";
 import { STANDARD_STREAM } from "../../api/text/read-file.ts";
 import { truthOfWord } from "../../api/text/truth.ts";
 import { WITHOUT_REDIS_REMEDY, WITHOUT_REDIS_VARIABLE } from "../../node/server/features/backup/backup-caveats.ts";

@@ -47,9 +47,9 @@ const setCommand = clientCommand({
   exitCodes: "0 written, 1 refused, 65 invalid JSON, 69 cluster unavailable or outcome unknown",
   args: [keyParameter, { brief: "The value (default: standard input)", placeholder: "VALUE", optional: true }],
   flags: {
-    ttl: numberFlag(writeContent.input, "ttl", "Time to live in seconds", "SECONDS"),
+    ttl: numberFlag(writeContent, "ttl", "Time to live in seconds", "SECONDS"),
     ifVersion: fieldFlag(
-      writeContent.input,
+      writeContent,
       "if_version",
       'Compare-and-set: write only if the value has this version; "none": only if the key is absent',
       "VERSION",
@@ -74,7 +74,7 @@ const delCommand = clientCommand({
   exitCodes: "0 deleted or already absent, 1 refused, 69 cluster unavailable or outcome unknown",
   args: [keyParameter],
   flags: {
-    ifVersion: fieldFlag(deleteEntry.input, "if_version", "Delete only if the value has this version", "VERSION"),
+    ifVersion: fieldFlag(deleteEntry, "if_version", "Delete only if the value has this version", "VERSION"),
   },
   async run(context, key) {
     const { ifVersion } = context.flags;

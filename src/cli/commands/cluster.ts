@@ -35,11 +35,15 @@ const clusterAddCommand = clientCommand({
   ],
   json: "{status, node_id, replica, next_replica, members}",
   args: [
-    { brief: "Name of the new node", placeholder: "NODE", parse: fieldParser("NODE", addNode.input.shape.node_id) },
+    {
+      brief: "Name of the new node",
+      placeholder: "NODE",
+      parse: fieldParser("NODE", () => addNode.input.shape.node_id),
+    },
     {
       brief: "Its peer address",
       placeholder: "HOST:PEERPORT",
-      parse: fieldParser("HOST:PEERPORT", addNode.input.shape.peer_address),
+      parse: fieldParser("HOST:PEERPORT", () => addNode.input.shape.peer_address),
     },
   ],
   async run(context, node, address) {
@@ -122,7 +126,7 @@ const clusterReplaceCommand = clientCommand({
     at: optionalFlag(
       "New peer address of the node (default: unchanged)",
       "HOST:PEERPORT",
-      fieldParser("--at", addNode.input.shape.peer_address),
+      fieldParser("--at", () => addNode.input.shape.peer_address),
     ),
     ifDown: switchFlag("Change nothing if the node is up, as it is after an earlier run of this command"),
     acceptLoss: acceptLossFlag,

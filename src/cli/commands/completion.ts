@@ -4,8 +4,8 @@ import type { CliContext } from "../context.ts";
 import { command } from "../support/definition/command.ts";
 import { isGroup, subcommandsOf, type Target, visibleFlags } from "../support/definition/command-line.ts";
 
-/** @param root returns the whole command tree, which includes the routes built here */
-export function completionRoutes(root: () => RouteMap<CliContext>): RouteMap<CliContext> {
+/** @param root loads the whole command tree, which includes the routes built here */
+export function completionRoutes(root: () => Promise<RouteMap<CliContext>>): RouteMap<CliContext> {
   const bash = command({
     brief: "Print the completion script for bash",
     details: [
@@ -14,8 +14,8 @@ export function completionRoutes(root: () => RouteMap<CliContext>): RouteMap<Cli
     ],
     json: "{text}",
     exitCodes: "0 success",
-    run(context) {
-      const text = bashScript(root());
+    async run(context) {
+      const text = bashScript(await root());
       context.print({ text }, text);
     },
   });

@@ -8,13 +8,13 @@ import {
   DEFAULT_CLUSTER_NAME,
   SQS_KEY_FILE,
   tlsFileName,
+  secretsFile,
 } from "../../node/server/plumbing/base/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
   type LedgerGenesis,
   readGenesis,
-  secretsFile,
   writeGenesis,
 } from "../../node/server/features/ledger/genesis.ts";
 import { CREATED } from "../../node/server/features/ledger/key-use.ts";

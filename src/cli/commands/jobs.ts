@@ -23,7 +23,7 @@ const PAGE = 500;
 const lsCommand = clientCommand({
   brief: "List job queues with their counts",
   flags: {
-    prefix: fieldFlag(listJobQueues.input, "prefix", "List only names with this prefix, such as bull:", "TEXT"),
+    prefix: fieldFlag(listJobQueues, "prefix", "List only names with this prefix, such as bull:", "TEXT"),
   },
   async run(context) {
     const { prefix } = context.flags;
@@ -39,7 +39,7 @@ const failuresCommand = clientCommand({
     "Lists the failed jobs that the queue keeps. `jobs show` prints a job's data, and `jobs retry` runs it again.",
   ],
   args: [jobQueueParameter],
-  flags: { limit: numberFlag(listJobFailures.input, "limit", "Maximum number of jobs, up to 1000 (default 20)", "N") },
+  flags: { limit: numberFlag(listJobFailures, "limit", "Maximum number of jobs, up to 1000 (default 20)", "N") },
   async run(context, name) {
     const queue = withPrefix(name);
     const output = await context.call("jobs.failures", { queue, limit: context.flags.limit });

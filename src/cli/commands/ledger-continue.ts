@@ -1,7 +1,7 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
 import type { HostPort } from "../../api/text/addresses.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../node/server/plumbing/base/configuration.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName, secretsFile } from "../../node/server/plumbing/base/configuration.ts";
 import { carryFiles } from "../../node/server/features/ledger/carry-files.ts";
 import { type EntryRange, rangesText } from "../../node/server/features/ledger/entry-range.ts";
 import {
@@ -12,7 +12,6 @@ import {
   type LedgerGenesis,
   readGenesis,
   readSecrets,
-  secretsFile,
   writeGenesis,
 } from "../../node/server/features/ledger/genesis.ts";
 import { parseHostPort, parsePeers } from "../../node/settings/addresses.ts";

@@ -35,9 +35,9 @@ const submitCommand = clientCommand({
   exitCodes: "0 appended, 1 refused, 65 invalid JSON, 69 cluster unavailable or too few validators",
   args: [{ brief: "Any JSON object", placeholder: "JSON" }],
   flags: {
-    client: fieldFlag(submitEntry.input, "client", "Client name (default mufakat-cli)", "NAME"),
+    client: fieldFlag(submitEntry, "client", "Client name (default mufakat-cli)", "NAME"),
     timestamp: numberFlag(
-      submitEntry.input,
+      submitEntry,
       "timestamp",
       "Must increase with each request of a client (default: the time in µs)",
       "N",
@@ -65,7 +65,7 @@ const getCommand = clientCommand({
   json: '{sequence, view, digest, result, certificate, operation}, a proof for "mufakat ledger verify"',
   args: [
     {
-      parse: fieldParser("SEQUENCE", readEntry.input.shape.sequence),
+      parse: fieldParser("SEQUENCE", () => readEntry.input.shape.sequence),
       brief: "Sequence number of the entry",
       placeholder: "SEQUENCE",
     },
@@ -95,7 +95,7 @@ const tailCommand = clientCommand({
   brief: "Print ledger entries, one per line",
   json: "lines of {sequence, batch, node, time_ms, client, timestamp, operation, result}",
   flags: {
-    from: numberFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
+    from: numberFlag(listEntries, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
     follow: switchFlag("Keep printing new entries"),
   },
   async run(context) {

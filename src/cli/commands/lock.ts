@@ -25,7 +25,7 @@ const lockLsCommand = clientCommand({
       "leader.",
   ],
   json: "{locks: [{lock_name, status, type, fencing_token, owners, holders, waiters, queue, …}]}",
-  flags: { prefix: fieldFlag(listLocks.input, "prefix", "List only names with this prefix", "PREFIX") },
+  flags: { prefix: fieldFlag(listLocks, "prefix", "List only names with this prefix", "PREFIX") },
   async run(context) {
     const { prefix = "" } = context.flags;
     const pages = await allPages((after = "") => context.call("locks.list", { prefix, after, limit: PAGE }));
@@ -62,8 +62,8 @@ function shownOwners(owners: readonly string[]): string {
 
 /** The flags that identify the grant to release. */
 const releaseFlags = {
-  owner: fieldFlag(releaseLock.input, "owner", "Owner name of the holder", "NAME"),
-  session: fieldFlag(releaseLock.input, "session", "Session name or id of the holder", "SESSION"),
+  owner: fieldFlag(releaseLock, "owner", "Owner name of the holder", "NAME"),
+  session: fieldFlag(releaseLock, "session", "Session name or id of the holder", "SESSION"),
   token: tokenFlag("--token", "Release only the grant with this fencing token"),
   fencingToken: tokenFlag("--fencing-token", "Alias of --token"),
 };
@@ -91,7 +91,11 @@ function grantFields(
 }
 
 function tokenFlag(flag: `--${string}`, brief: string) {
-  return optionalFlag(brief, "N", fieldParser(flag, releaseLock.input.shape.fencing_token));
+  return optionalFlag(
+    brief,
+    "N",
+    fieldParser(flag, () => releaseLock.input.shape.fencing_token),
+  );
 }
 
 const lockReleaseCommand = clientCommand({
@@ -155,7 +159,7 @@ const semaphoreLsCommand = clientCommand({
   brief: "List semaphores that have holders or waiters",
   details: ['"mufakat semaphore show" lists all holders and waiters of one semaphore.'],
   json: "{semaphores: [{semaphore, limit, available, holders, queue}]}",
-  flags: { prefix: fieldFlag(listSemaphores.input, "prefix", "List only names with this prefix", "PREFIX") },
+  flags: { prefix: fieldFlag(listSemaphores, "prefix", "List only names with this prefix", "PREFIX") },
   async run(context) {
     const { prefix = "" } = context.flags;
     const pages = await allPages((after = "") => context.call("semaphores.list", { prefix, after, limit: PAGE }));

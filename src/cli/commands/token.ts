@@ -46,16 +46,16 @@ const createCommand = clientCommand({
     role: requiredFlag(
       "reader, writer, operator, admin or backup",
       "ROLE",
-      (input) => fieldParser("--role", shape.role)(input) as AccessRole,
+      (input) => fieldParser("--role", () => shape.role)(input) as AccessRole,
     ),
-    label: fieldFlag(createToken.input, "label", "Name of the service (default: the token's id)", "NAME"),
+    label: fieldFlag(createToken, "label", "Name of the service (default: the token's id)", "NAME"),
     allow: {
       ...textFlag("Allow only these names, such as 'locks:billing.*'; repeatable (default: all)", "GRANT"),
-      parse: fieldParser("--allow", shape.allow.unwrap().element),
+      parse: fieldParser("--allow", () => shape.allow.unwrap().element),
       variadic: true,
     },
     expires: optionalFlag("Lifetime, such as 90d or 1h30m (default: unlimited)", "TIME", lifeSeconds),
-    rate: numberFlag(createToken.input, "rate", "Requests per second on each node (default: unlimited)", "N"),
+    rate: numberFlag(createToken, "rate", "Requests per second on each node (default: unlimited)", "N"),
   },
   async run(context) {
     const created = await context.call("tokens.create", context.flags);

@@ -12,6 +12,7 @@ import {
 import { dirname } from "node:path";
 import { replaceableFile, syncDirectory, unfinishedFile } from "../io/disk/durable-file.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
+import { errorCode } from "../../core/kernel/thrown.ts";
 
 interface Target {
   readonly file: string;
@@ -107,4 +108,12 @@ export class PartialFile implements Disposable {
   private replaced(): StartError {
     return new StartError(`Another command is writing ${this.file}: wait for that one, or choose another name.`);
   }
+}
+
+/** Turns a system error into one that explains the problem with `file`. Returns any other error unchanged. */
+export function refuseFile(file: string, error: unknown): unknown {
+  const code = errorCode(error);
+  if (code === undefined || code !== code.toUpperCase()) return error;
+  const why = code === "ENOSPC" || code === "EDQUOT" ? "the disk is full" : code;
+  return new StartError(`The file ${file} cannot be written (${why}): choose another place.`);
 }

@@ -1,9 +1,8 @@
 import { crc32 } from "node:zlib";
 import type { IncomingHttpHeaders } from "node:http";
-import { errorCode, messageOf } from "../../core/kernel/thrown.ts";
+import { messageOf } from "../../core/kernel/thrown.ts";
 import { assert } from "../../core/kernel/assert.ts";
 import { unlessMalformed } from "../../core/kernel/bytes.ts";
-import { StartError } from "../../core/kernel/start-error.ts";
 import { CONTROL_GROUP, type Snapshot } from "../../core/raft/types.ts";
 import { BackupError } from "../../core/wal/backup-error.ts";
 import type { BackupHead } from "../../core/wal/backup-format.ts";
@@ -15,7 +14,7 @@ import { requireWhole, UNAUDITED_HEADER } from "../server/features/backup/backup
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./bootstrap-cluster.ts";
 import { whyLedgerHasGaps } from "./ledger-gaps.ts";
-import { writeWholeFile } from "./partial-file.ts";
+import { refuseFile, writeWholeFile } from "./partial-file.ts";
 import { readEmbeddedGenesis } from "./restored-parts.ts";
 
 export interface BackupNode extends NodeTarget {
@@ -253,12 +252,4 @@ async function* download(
     throw new NoBackupError(tlsFault(url, error) ?? `${url} does not answer, or the connection was lost: ${why}`);
   }
   if (!hasBegun) throw new NoBackupError(`${url} sent an empty reply: it is not a mufakat node`);
-}
-
-/** Turns a system error into one that explains the problem with `file`. Returns any other error unchanged. */
-export function refuseFile(file: string, error: unknown): unknown {
-  const code = errorCode(error);
-  if (code === undefined || code !== code.toUpperCase()) return error;
-  const why = code === "ENOSPC" || code === "EDQUOT" ? "the disk is full" : code;
-  return new StartError(`The file ${file} cannot be written (${why}): choose another place.`);
 }

@@ -1,10 +1,9 @@
-import { readdirSync } from "node:fs";
-import { join } from "node:path";
 import { type HostPort, isLoopback } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/assembly/configuration.ts";
-import { type LedgerGenesis, readGenesis, readLedgerIdentity, secretsFile } from "../server/features/ledger/genesis.ts";
+import { type LedgerGenesis, readGenesis, readLedgerIdentity } from "../server/features/ledger/genesis.ts";
 import { parseHostPort } from "./addresses.ts";
+import { findSecrets } from "./security.ts";
 import type { NodeSettings } from "./settings.ts";
 
 /**
@@ -15,19 +14,6 @@ const REQUEST_TIMEOUT_MS = 1_000;
 interface LedgerSettings extends Pick<NodeConfiguration, "ledger" | "chaos"> {
   /** The content of the genesis file. Unlike `ledger`, it is also set on a node that has no validator key. */
   readonly genesis: LedgerGenesis | undefined;
-}
-
-/** Resolves `--secrets`, which names the node's key file or a directory that may lack it. */
-export function findSecrets(settings: NodeSettings): { readonly path: string; readonly isAbsent: boolean } | undefined {
-  const given = settings.value("secrets") || undefined;
-  if (given === undefined) return undefined;
-  const name = secretsFile(settings.value("id"));
-  try {
-    return { path: join(given, name), isAbsent: !readdirSync(given).includes(name) };
-  } catch {
-    // It is not a readable directory. Reading it as a file reports any fault.
-    return { path: given, isAbsent: false };
-  }
 }
 
 /**

@@ -1,11 +1,12 @@
 /** Reads the settings for TLS and tokens. */
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { formatHostPort, type HostPort, isLoopback } from "../../api/text/addresses.ts";
 import { StartError } from "../../core/kernel/start-error.ts";
 import {
   ACCESS_FILE,
   MAX_KEY_FILE_BYTES,
+  secretsFile,
   type SecurityConfiguration,
   SQS_KEY_FILE,
   tlsFileName,
@@ -16,7 +17,6 @@ import { readFileWithin } from "../../api/text/read-file.ts";
 import { shellWord } from "../../api/text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
-import { findSecrets } from "./ledger.ts";
 import { kebabCase } from "./setting.ts";
 import { type Environment, findVariable, type NodeSettings } from "./settings.ts";
 
@@ -140,6 +140,19 @@ export function localTlsFile(settings: NodeSettings): string | undefined {
   // Check that the file exists: the node may run without TLS because of an `--insecure` flag, which this process cannot
   // see.
   return path !== undefined && existsSync(path) ? tlsPaths(path).ca : undefined;
+}
+
+/** Resolves `--secrets`, which names the node's key file or a directory that may lack it. */
+export function findSecrets(settings: NodeSettings): { readonly path: string; readonly isAbsent: boolean } | undefined {
+  const given = settings.value("secrets") || undefined;
+  if (given === undefined) return undefined;
+  const name = secretsFile(settings.value("id"));
+  try {
+    return { path: join(given, name), isAbsent: !readdirSync(given).includes(name) };
+  } catch {
+    // It is not a readable directory. Reading it as a file reports any fault.
+    return { path: given, isAbsent: false };
+  }
 }
 
 function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {

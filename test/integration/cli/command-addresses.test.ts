@@ -1,7 +1,7 @@
 /** Runs every command that takes `--url` with a dead first address, against a node whose replies have later fields. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { connect } from "../../../src/library/client/index.ts";
 import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
@@ -9,6 +9,8 @@ import { freePorts } from "../../support/free-ports.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { completeNextJob } from "../../support/jobs/settle-jobs.ts";
 import { add, commands as jobCommands } from "../../support/jobs/sample-jobs.ts";
+
+const commands = await loadCommands();
 
 /** Members that hold the user's JSON. A ledger operation is recognized by its member `own` or `audit`. */
 const OPAQUE = new Set(["data", "result", "options"]);

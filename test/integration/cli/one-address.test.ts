@@ -2,11 +2,12 @@
 import { expect, spyOn, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import * as outgoing from "../../../src/node/server/plumbing/outgoing/http-request.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { secretsFile } from "../../../src/node/server/plumbing/base/configuration.ts";
 
 test("status tells the truth, and waits out a join, a replacement and a removal", async () => {
   await using nodes = await ProcessCluster.start({ size: 4, initialMembers: 3, startOnly: [], flags: SLOW_HEARTBEATS });

@@ -9,17 +9,13 @@ import { decodeIdentity, IDENTITY_FILE } from "../../../src/node/io/disk/directo
 import { readFileIfThere } from "../../../src/node/io/disk/durable-file.ts";
 import { changeBytes, type Members } from "../../../src/core/ledger/validator-sets.ts";
 import { requestBytes } from "../../../src/core/pbft/statement.ts";
-import {
-  readGenesis,
-  readSecrets,
-  secretsFile,
-  secretsText,
-} from "../../../src/node/server/features/ledger/genesis.ts";
+import { readGenesis, readSecrets, secretsText } from "../../../src/node/server/features/ledger/genesis.ts";
 import { TextVerifier } from "../../../src/node/server/features/ledger/verify-text.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { cleanEnvironment, ProcessCluster, SLOW_HEARTBEATS } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { secretsFile } from "../../../src/node/server/plumbing/base/configuration.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: unknown, query = "") =>
   cluster.client(id).call<{ sequence: number }>("POST", `/pbft/request${query}`, { body, timeoutMs: 30_000 });

@@ -1,4 +1,4 @@
-import type { commands } from "../../../src/cli/application.ts";
+import type { Target } from "../../../src/cli/support/definition/command-line.ts";
 import { kebabCase } from "../../../src/node/settings/setting.ts";
 
 interface CommandInTree {
@@ -9,8 +9,6 @@ interface CommandInTree {
   /** The flags that take a value, such as `["--delay", "SECONDS"]`. */
   readonly placeholders: readonly (readonly [string, string])[];
 }
-
-type Target = ReturnType<typeof commands.getAllEntries>[number]["target"];
 
 export function commandsUnder(target: Target, path: readonly string[] = []): CommandInTree[] {
   if ("getAllEntries" in target) {

@@ -7,9 +7,10 @@ import {
   type SecurityConfiguration,
   SQS_KEY_FILE,
   tlsFileName,
+  secretsFile,
 } from "../../../src/node/server/plumbing/base/configuration.ts";
 import type { Credentials } from "../../../src/node/server/plumbing/outgoing/credentials.ts";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { GENESIS_FILE, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { writeSqsKey } from "../../../src/node/server/features/sqs/key.ts";
 import { writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";

@@ -1,13 +1,14 @@
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { writeFirstToken } from "../../../src/node/server/plumbing/access/first-token.ts";
-import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
+import { GENESIS_FILE, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { writeCertificates } from "../../../src/node/server/plumbing/tls/key-directory.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "./node-client.ts";
 import { cleanEnvironment, DATA_ROOT, defaultProgram, SLOW_HEARTBEATS } from "./process-cluster.ts";
+import { secretsFile } from "../../../src/node/server/plumbing/base/configuration.ts";
 
 const PODS = [0, 1, 2, 3, 4];
 const RESTART_MS = 500;

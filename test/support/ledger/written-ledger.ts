@@ -9,14 +9,10 @@ import { changeBytes, changeResult } from "../../../src/core/ledger/validator-se
 import { makeBatch, makeBundle, outcomeDigest } from "../../../src/core/pbft/content.ts";
 import { requestBytes, type Statement, statementBytes } from "../../../src/core/pbft/statement.ts";
 import type { Batch, CommitCertificate, ExecutedCertificate, PbftRequest } from "../../../src/core/pbft/types.ts";
-import {
-  type Continued,
-  readSecrets,
-  secretsFile,
-  writeGenesis,
-} from "../../../src/node/server/features/ledger/genesis.ts";
+import { type Continued, readSecrets, writeGenesis } from "../../../src/node/server/features/ledger/genesis.ts";
 import { sha256 } from "../../../src/node/server/features/ledger/sha256.ts";
 import { LedgerTexts } from "../../../src/node/server/features/ledger/texts.ts";
+import { secretsFile } from "../../../src/node/server/plumbing/base/configuration.ts";
 
 export interface SigningSet {
   readonly number: number;

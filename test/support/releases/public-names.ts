@@ -9,12 +9,14 @@ import type { Command, RouteMap } from "@stricli/core";
 import { documentedLimits } from "../../../deploy/build/docs/limits.ts";
 import { allEntries, sourceOf } from "../../../deploy/build/npm/entries.ts";
 import { errorCodes } from "../../../src/api/errors.ts";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { exitCode } from "../../../src/cli/support/exit-code.ts";
 import { clusterSettings, nodeSettings } from "../../../src/node/settings/definitions.ts";
 import { kebabCase, variableName } from "../../../src/node/settings/setting.ts";
 import { codeOnly, projectFiles, projectRoot, type SourceFile, sourceFiles } from "../source-files.ts";
+
+const commands = await loadCommands();
 
 /** Each key names a place, such as a route or a command. Its value lists the names there, separated by spaces. */
 type Names = Record<string, string>;

@@ -6,8 +6,8 @@ import { operation } from "../../../src/api/operation.ts";
 const shape = {
   name: "queues.example",
   summary: "",
-  input: z.strictObject({ queue: z.string() }),
-  output: z.strictObject({ count: z.int() }),
+  input: () => z.strictObject({ queue: z.string() }),
+  output: () => z.strictObject({ count: z.int() }),
   errors: [],
 };
 const access = { role: "writer", scope: "queues", names: ({ queue }: { queue: string }) => [queue] } as const;

@@ -2,13 +2,15 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { exitCode } from "../../../src/cli/support/exit-code.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
 import { LockNode } from "../../support/locks/lock-node.ts";
 import { success } from "../../support/cluster/node-client.ts";
 import { projectRoot } from "../../support/source-files.ts";
+
+const commands = await loadCommands();
 
 /** Commands that print a child process's output. */
 const withoutJson = ["lock run"];

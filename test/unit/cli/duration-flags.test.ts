@@ -1,12 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { durationMsOf } from "../../../src/api/text/duration.ts";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { isGroup, readCommandLine } from "../../../src/cli/support/definition/command-line.ts";
 import { nodeSettings } from "../../../src/node/settings/definitions.ts";
 import { Settings } from "../../../src/node/settings/settings.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
 import { QueueNode } from "../../support/queues/queue-node.ts";
+
+const commands = await loadCommands();
 
 /** Runs the parser of one flag, which is named in camel case. */
 function parseFlag(command: string, flag: string, input: string): unknown {

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { commands, runCli } from "../../../src/cli/application.ts";
+import { runCli } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli, cliContext, type CliRun } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
@@ -10,6 +11,8 @@ import { sourceProgram } from "../../support/cluster/process-cluster.ts";
 import { fakeNode } from "../../support/cli/fake-node.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+
+const commands = await loadCommands();
 
 const folder = temporaryDirectory();
 const path = (name: string): string => join(folder.path, name);

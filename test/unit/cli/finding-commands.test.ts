@@ -1,8 +1,10 @@
 /** Tests what the command does with the words that people try first. */
 import { describe, expect, test } from "bun:test";
-import { commands } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { commandsUnder } from "../../support/cli/command-tree.ts";
+
+const commands = await loadCommands();
 
 const run = (line: string): Promise<CliRun> => cli(line.split(" "));
 

@@ -3,13 +3,17 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { readFirstToken } from "../../../node/server/plumbing/access/first-token.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../../node/server/plumbing/base/configuration.ts";
+import {
+  ACCESS_FILE,
+  SQS_KEY_FILE,
+  tlsFileName,
+  secretsFile,
+} from "../../../node/server/plumbing/base/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
   readGenesis,
   readLedgerIdentity,
-  secretsFile,
 } from "../../../node/server/features/ledger/genesis.ts";
 import { SqsKey } from "../../../node/server/features/sqs/key.ts";
 import { CA_FILE, certifiedNodes } from "../../../node/server/plumbing/tls/key-directory.ts";

@@ -15,7 +15,7 @@ export const editCommand = clientCommand({
   flags: {
     file: dataFileFlag,
     ifVersion: fieldFlag(
-      setJobData.input,
+      setJobData,
       "if_version",
       "Refuse if the job has changed since `jobs show` printed this version",
       "VERSION",
@@ -49,7 +49,7 @@ export const cancelCommand = clientCommand({
     "Use `jobs rm` for a job that has not started.",
   ],
   args: [queueArgument, idArgument],
-  flags: { reason: fieldFlag(cancelJob.input, "reason", "The reason that the worker gets", "TEXT") },
+  flags: { reason: fieldFlag(cancelJob, "reason", "The reason that the worker gets", "TEXT") },
   async run(context, queue, id) {
     const result = await callJobQueue(context, "jobs.cancel", { queue, id, reason: context.flags.reason });
     context.print(result, plain`asked the worker of job ${id} in ${queue} to stop\n`);

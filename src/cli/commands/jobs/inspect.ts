@@ -50,7 +50,7 @@ export const waitCommand = clientCommand({
   args: [queueArgument, idArgument],
   flags: {
     timeout: numberFlag(own, "timeout", "Seconds to wait at most (default: no limit)", "SECONDS"),
-    after: fieldFlag(getJob.input, "after", "The `after` that `jobs add --json` has printed", "CURSOR"),
+    after: fieldFlag(getJob, "after", "The `after` that `jobs add --json` has printed", "CURSOR"),
   },
   async run(context, queue, id) {
     const { timeout = Infinity, after } = context.flags;

@@ -9,5 +9,5 @@ export const jobQueueParameter = {
 
 /** Like {@link withPrefix}, for a command that encodes the name itself. @throws {StartError} if it is invalid */
 export function jobQueueKey(name: string): string {
-  return fieldParser("QUEUE", listJobFailures.input.shape.queue)(withPrefix(name));
+  return fieldParser("QUEUE", () => listJobFailures.input.shape.queue)(withPrefix(name));
 }

@@ -10,10 +10,10 @@ import { jobQueueParameter } from "./queue-key.ts";
 /** The argument that names a job queue. Its parsed value has the form `PREFIX:NAME`. */
 export const queueArgument = {
   ...jobQueueParameter,
-  parse: (name: string): string => withPrefix(fieldParser("QUEUE", JobQueueName)(name)),
+  parse: (name: string): string => withPrefix(fieldParser("QUEUE", () => JobQueueName)(name)),
 } as const;
 
-export const idArgument = { brief: "Id of the job", placeholder: "ID", parse: fieldParser("ID", JobId) } as const;
+export const idArgument = { brief: "Id of the job", placeholder: "ID", parse: fieldParser("ID", () => JobId) } as const;
 
 /** Sends a change with an idempotency key, so that retries are safe. @throws {CliError} */
 export function callJobs<Name extends OperationName>(

@@ -25,7 +25,7 @@ const { input } = setJobScheduler;
 const schedulerArgument = {
   brief: "Id of the scheduler",
   placeholder: "SCHEDULER",
-  parse: fieldParser("SCHEDULER", input.shape.scheduler),
+  parse: fieldParser("SCHEDULER", () => input.shape.scheduler),
 } as const;
 
 const setCommand = clientCommand({

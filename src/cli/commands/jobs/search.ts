@@ -23,8 +23,8 @@ export const STATES_TEXT = JOB_STATE_NAMES.join(", ");
 
 /** The flags for all search conditions except the job's state, whose default differs between the commands. */
 export const conditionFlags = {
-  id: fieldFlag(searchJobs.input, "id", "The job has this id", "ID"),
-  name: fieldFlag(searchJobs.input, "name", "The job has exactly this name", "NAME"),
+  id: fieldFlag(searchJobs, "id", "The job has this id", "ID"),
+  name: fieldFlag(searchJobs, "name", "The job has exactly this name", "NAME"),
   ...filterFlags,
 };
 export type ConditionFlags = FlagValues<typeof conditionFlags>;
@@ -42,10 +42,10 @@ export const searchCommand = clientCommand({
   details: ["A job must meet all conditions. Its time is when it finished, or else when it was added."],
   args: [queueArgument],
   flags: {
-    state: fieldFlag(searchJobs.input, "state", `${STATES_TEXT} (default all)`, "STATE"),
+    state: fieldFlag(searchJobs, "state", `${STATES_TEXT} (default all)`, "STATE"),
     ...conditionFlags,
-    limit: numberFlag(searchJobs.input, "limit", "Maximum number of jobs, up to 1000 (default 100)", "N"),
-    after: fieldFlag(searchJobs.input, "after", "Continue a search that has reached its limit", "CURSOR"),
+    limit: numberFlag(searchJobs, "limit", "Maximum number of jobs, up to 1000 (default 100)", "N"),
+    after: fieldFlag(searchJobs, "after", "Continue a search that has reached its limit", "CURSOR"),
   },
   async run(context, queue) {
     const { after: start, limit = DEFAULT_MATCHES } = context.flags;
@@ -78,12 +78,7 @@ export const errorsCommand = clientCommand({
   ],
   args: [queueArgument],
   flags: {
-    state: fieldFlag(
-      searchJobs.input,
-      "state",
-      "Such as delayed, for jobs that await a retry (default failed)",
-      "STATE",
-    ),
+    state: fieldFlag(searchJobs, "state", "Such as delayed, for jobs that await a retry (default failed)", "STATE"),
     ...conditionFlags,
   },
   async run(context, queue) {

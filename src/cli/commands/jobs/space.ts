@@ -14,8 +14,7 @@ import { callJobs } from "./requests.ts";
 import { jobQueueKey, jobQueueParameter } from "./queue-key.ts";
 
 const PURGEABLE = ["waiting", "delayed", "waiting-children", "completed", "failed"] as const;
-const parseState = fieldParser(
-  "--state",
+const parseState = fieldParser("--state", () =>
   z.enum([...PURGEABLE, "waiting_children"], { error: `must be one of ${PURGEABLE.join(", ")}` }),
 );
 
@@ -26,7 +25,7 @@ export const boundCommand = clientCommand({
       "In a full queue, jobs still run, finish and retry, and job schedulers go on.",
   ],
   flags: {
-    maxBytes: numberFlag(changeJobBound.input, "max_bytes", "Maximum bytes of jobs per queue; 0: no limit", "N"),
+    maxBytes: numberFlag(changeJobBound, "max_bytes", "Maximum bytes of jobs per queue; 0: no limit", "N"),
   },
   async run(context) {
     const { maxBytes: max_bytes } = context.flags;

@@ -9,7 +9,6 @@ import {
   readGenesis,
   readSecrets,
   type Secrets,
-  secretsFile,
 } from "../../../node/server/features/ledger/genesis.ts";
 import {
   type Keys,
@@ -21,6 +20,7 @@ import { NotProvenError } from "../../../node/server/features/ledger/verify-text
 import { isPresent } from "../../../api/text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
+import { secretsFile } from "../../../node/server/plumbing/base/configuration.ts";
 
 /** The time for one attempt at a change. It exceeds the node's own timeout, so that the node's answer arrives first. */
 const CHANGE_MS = 25_000;

@@ -3,7 +3,7 @@ import type { Command } from "@stricli/core";
 import { addNode } from "../../../api/members.ts";
 import { assert } from "../../../core/kernel/assert.ts";
 import { limits } from "../../../core/kernel/limits.ts";
-import { GENESIS_FILE, secretsFile } from "../../../node/server/features/ledger/genesis.ts";
+import { GENESIS_FILE } from "../../../node/server/features/ledger/genesis.ts";
 import { KeyFiles } from "../../../node/server/features/ledger/key-files.ts";
 import { type Keys, type KnownSet, toleranceText } from "../../../node/server/features/ledger/signed-change.ts";
 import { checkWorkingDirectory } from "../../../node/settings/working-directory.ts";
@@ -13,6 +13,7 @@ import { clientCommand } from "../../support/definition/client-command.ts";
 import { fieldParser, textFlag } from "../../support/definition/flags.ts";
 import { printable } from "../../support/streams/output.ts";
 import { Operator } from "./operator.ts";
+import { secretsFile } from "../../../node/server/plumbing/base/configuration.ts";
 
 type Verb = "rotate" | "add" | "remove";
 
@@ -46,7 +47,9 @@ function changeCommand(verb: Verb, brief: string, details: string): Command<CliC
     ],
     json: "{status, node, validator_set, sequence, validators, secrets, retired}",
     exitCodes: "0 changed, 1 refused, 69 cluster unavailable or too few validators, 78 missing or wrong keys",
-    args: [{ brief: "Name of the node", placeholder: "NODE", parse: fieldParser("NODE", addNode.input.shape.node_id) }],
+    args: [
+      { brief: "Name of the node", placeholder: "NODE", parse: fieldParser("NODE", () => addNode.input.shape.node_id) },
+    ],
     flags: {
       dir: textFlag(`Directory with ${GENESIS_FILE} and the nodes' keys (default .mufakat)`, "DIR"),
       operator: textFlag(`The operator's key (default DIR/${secretsFile("operator")})`, "FILE"),

@@ -73,7 +73,7 @@ export const redriveCommand = clientCommand({
   ],
   args: [queueParameter, { ...messageParameter, optional: true }],
   flags: {
-    max: numberFlag(redriveQueue.input, "max", "Maximum number to requeue, up to 1000 (default 1000)", "N"),
+    max: numberFlag(redriveQueue, "max", "Maximum number to requeue, up to 1000 (default 1000)", "N"),
     ...bulkFlags,
   },
   async run(context, queue, id) {
@@ -125,7 +125,7 @@ export const resumeCommand = clientCommand({
 const settingFlags = Object.fromEntries(
   QUEUE_SETTINGS.map(({ name, unit, brief }) => [
     name,
-    numberFlag(changeSettings.input, snakeCase(name), brief, unit === "ms" ? "SECONDS" : "N"),
+    numberFlag(changeSettings, snakeCase(name), brief, unit === "ms" ? "SECONDS" : "N"),
   ]),
 );
 
@@ -154,12 +154,12 @@ export const defaultsCommand = clientCommand({
   ],
   flags: {
     maxMessages: numberFlag(
-      changeDefaults.input,
+      changeDefaults,
       "max_messages",
       "Maximum messages per queue, in any state; 0: no limit",
       "N",
     ),
-    maxBytes: numberFlag(changeDefaults.input, "max_bytes", "Maximum bytes of messages per queue; 0: no limit", "N"),
+    maxBytes: numberFlag(changeDefaults, "max_bytes", "Maximum bytes of messages per queue; 0: no limit", "N"),
   },
   async run(context) {
     const { maxMessages: max_messages, maxBytes: max_bytes } = context.flags;

@@ -23,9 +23,9 @@ export const peekCommand = clientCommand({
   details: ["Lists the oldest first. With --json, prints one line per message."],
   args: [queueParameter],
   flags: {
-    state: fieldFlag(browseMessages.input, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
-    after: fieldFlag(browseMessages.input, "after", "Start after this message id", "ID"),
-    limit: numberFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
+    state: fieldFlag(browseMessages, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
+    after: fieldFlag(browseMessages, "after", "Start after this message id", "ID"),
+    limit: numberFlag(browseMessages, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
   },
   async run(context, queue) {
     const { state, after, limit } = context.flags;
@@ -119,7 +119,7 @@ export const workersCommand = clientCommand({
 
 export const queueLsCommand = clientCommand({
   brief: "List queues",
-  flags: { prefix: fieldFlag(listQueues.input, "prefix", "List only names with this prefix", "PREFIX") },
+  flags: { prefix: fieldFlag(listQueues, "prefix", "List only names with this prefix", "PREFIX") },
   async run(context) {
     const { prefix } = context.flags;
     const pages = await allPages((after = "") => context.call("queues.list", { prefix, after, limit: PAGE }));

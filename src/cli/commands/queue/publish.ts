@@ -14,7 +14,7 @@ import type { FlagValues } from "../../support/definition/command.ts";
 const publishFlags = {
   ...messageFlags,
   dedupeId: fieldFlag(
-    publishMessage.input,
+    publishMessage,
     "dedupe_id",
     "Publish at most once per id within the queue's dedupe window",
     "ID",

@@ -25,15 +25,15 @@ export const pushSetCommand = clientCommand({
       String,
     ),
     headersFile: textFlag('File with a fixed header on each line, as "Name: value"', "FILE"),
-    concurrency: numberFlag(setPush.input, "concurrency", "Maximum concurrent requests (default 10)", "N"),
+    concurrency: numberFlag(setPush, "concurrency", "Maximum concurrent requests (default 10)", "N"),
     requestTimeout: numberFlag(
-      setPush.input,
+      setPush,
       "request_timeout",
       "Seconds to wait for the webhook's response (default 30)",
       "SECONDS",
     ),
     freeMisses: numberFlag(
-      setPush.input,
+      setPush,
       "free_misses",
       "Count of a message's unanswered requests beyond which they are failures; one that took 10 s counts twice (default 7 for timeouts and 504, else 20)",
       "N",

@@ -9,16 +9,16 @@ import { type DeclaredAttribute, MESSAGE_ATTRIBUTES } from "../../../core/queue/
 export const queueParameter = { brief: "Name of the queue", placeholder: "QUEUE" } as const;
 
 const attributeFlags = Object.fromEntries(
-  MESSAGE_ATTRIBUTES.map(({ field, brief }) => [field, fieldFlag(publishMessage.input, field, brief, "KEY")]),
+  MESSAGE_ATTRIBUTES.map(({ field, brief }) => [field, fieldFlag(publishMessage, field, brief, "KEY")]),
 ) as Record<DeclaredAttribute["field"], ReturnType<typeof fieldFlag>>;
 
 /** Fields of a message that `publish` and `schedule set` have in common. */
 export const messageFlags = {
-  delay: numberFlag(publishMessage.input, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
-  priority: numberFlag(publishMessage.input, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
+  delay: numberFlag(publishMessage, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
+  priority: numberFlag(publishMessage, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
   ...attributeFlags,
   expires: numberFlag(
-    publishMessage.input,
+    publishMessage,
     "expires",
     "Seconds until the message is dead-lettered if not received",
     "SECONDS",
@@ -32,7 +32,7 @@ export function messageFields(flags: FlagValues<typeof messageFlags>): FlagValue
 
 /** A message id, as printed by `publish`, `receive` and `peek`. */
 export const messageParameter = {
-  parse: fieldParser("the id of a message", showMessage.input.shape.id),
+  parse: fieldParser("the id of a message", () => showMessage.input.shape.id),
   brief: "Id of the message, as `queue peek` lists it",
   placeholder: "ID",
 } as const;

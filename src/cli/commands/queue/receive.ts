@@ -32,7 +32,7 @@ const receiveFlags = {
     secondsBetween("--wait", 0, MAX_WAIT_SECONDS),
   ),
   visibility: numberFlag(
-    receiveBatch.input,
+    receiveBatch,
     "visibility",
     "Seconds until an unacked message is redelivered (default: queue setting)",
     "SECONDS",
@@ -162,13 +162,8 @@ export const nackCommand = clientCommand({
   ],
   args: [tokenArguments],
   flags: {
-    delay: numberFlag(
-      nackMessages.input,
-      "delay",
-      "Seconds until redelivery (default: the queue's backoff)",
-      "SECONDS",
-    ),
-    reason: fieldFlag(nackMessages.input, "reason", "Failure reason to store with the message", "TEXT"),
+    delay: numberFlag(nackMessages, "delay", "Seconds until redelivery (default: the queue's backoff)", "SECONDS"),
+    reason: fieldFlag(nackMessages, "reason", "Failure reason to store with the message", "TEXT"),
     unstarted: switchFlag("Requeue immediately, without counting this delivery"),
     deadLetter: switchFlag("Dead-letter immediately, without further attempts"),
   },
@@ -184,7 +179,7 @@ export const extendCommand = clientCommand({
   args: [tokenArguments],
   flags: {
     visibility: numberFlag(
-      extendMessages.input,
+      extendMessages,
       "visibility",
       "New visibility timeout in seconds from now (default 30)",
       "SECONDS",

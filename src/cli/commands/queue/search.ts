@@ -28,10 +28,10 @@ export const searchCommand = clientCommand({
   args: [queueParameter],
   flags: {
     ...filterFlags,
-    id: fieldFlag(searchMessages.input, "id", "The message has this id", "ID"),
-    state: fieldFlag(searchMessages.input, "state", "ready, delayed, in_flight or dead (default all)", "STATE"),
-    limit: numberFlag(searchMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
-    after: fieldFlag(searchMessages.input, "after", "Continue a search that has reached its limit", "CURSOR"),
+    id: fieldFlag(searchMessages, "id", "The message has this id", "ID"),
+    state: fieldFlag(searchMessages, "state", "ready, delayed, in_flight or dead (default all)", "STATE"),
+    limit: numberFlag(searchMessages, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
+    after: fieldFlag(searchMessages, "after", "Continue a search that has reached its limit", "CURSOR"),
   },
   async run(context, queue) {
     const { id, after: start, limit = DEFAULT_MATCHES } = context.flags;
@@ -65,7 +65,7 @@ export const errorsCommand = clientCommand({
   args: [queueParameter],
   flags: {
     ...filterFlags,
-    state: fieldFlag(groupErrors.input, "state", "ready, delayed, in_flight or dead (default dead)", "STATE"),
+    state: fieldFlag(groupErrors, "state", "ready, delayed, in_flight or dead (default dead)", "STATE"),
   },
   async run(context, queue) {
     const state = (context.flags.state ?? "dead") as State;

@@ -7,7 +7,7 @@ import { TextError } from "../../../api/text/decode.ts";
 import { readFileWithin } from "../../../api/text/read-file.ts";
 import { kebabCase } from "../../../node/settings/setting.ts";
 import { nodeSettings } from "../../../node/settings/definitions.ts";
-import { findSecrets } from "../../../node/settings/ledger.ts";
+import { findSecrets } from "../../../node/settings/security.ts";
 import type { CheckedConfiguration } from "../../../node/settings/node-configuration.ts";
 import type { AdjustableLogger } from "./log.ts";
 import type { NodeSettings } from "../../../node/settings/settings.ts";

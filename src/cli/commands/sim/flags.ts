@@ -1,7 +1,8 @@
 import { limits } from "../../../core/kernel/limits.ts";
 import { StartError } from "../../../core/kernel/start-error.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { defaultedFlag, jsonFlag, optionalFlag, switchFlag, textFlag } from "../../support/definition/flags.ts";
+import { jsonFlag } from "../../support/definition/command.ts";
+import { defaultedFlag, optionalFlag, switchFlag, textFlag } from "../../support/definition/flags.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 
 export type SimFlags = FlagValues<typeof simFlags>;

@@ -44,10 +44,10 @@ export const setCommand = clientCommand({
     { brief: "The value, as JSON (default: standard input)", placeholder: "JSON", optional: true },
   ],
   flags: {
-    ttl: numberFlag(setKey.input, "ttl", "Seconds until the key expires", "SECONDS"),
+    ttl: numberFlag(setKey, "ttl", "Seconds until the key expires", "SECONDS"),
     keepTtl: switchFlag("Keep the expiry of an existing key"),
     ifVersion: fieldFlag(
-      setKey.input,
+      setKey,
       "if_version",
       'Compare-and-set: write only if the key has this version; "none": only if it does not exist',
       "VERSION",
@@ -69,7 +69,7 @@ export const deleteCommand = clientCommand({
   json: "{store, key, existed}",
   exitCodes: "0 deleted or already absent, 1 refused, 69 cluster unavailable or outcome unknown",
   args: [storeParameter, keyParameter],
-  flags: { ifVersion: fieldFlag(deleteKey.input, "if_version", "Delete only if the key has this version", "VERSION") },
+  flags: { ifVersion: fieldFlag(deleteKey, "if_version", "Delete only if the key has this version", "VERSION") },
   async run(context, store, key) {
     await checkStoreName(context, store);
     const result = await context.call("stores.delete", { store, key, if_version: context.flags.ifVersion }, once());
@@ -84,10 +84,10 @@ export const incrementCommand = clientCommand({
   exitCodes: "0 added, 1 out of bounds, not an integer or refused, 69 cluster unavailable or outcome unknown",
   args: [storeParameter, keyParameter],
   flags: {
-    by: numberFlag(incrementKey.input, "by", "The amount, which may be negative (default 1)", "N"),
-    min: numberFlag(incrementKey.input, "min", "Refuse a result below this", "N"),
-    max: numberFlag(incrementKey.input, "max", "Refuse a result above this", "N"),
-    ttl: numberFlag(incrementKey.input, "ttl", "Seconds until the key expires, if this creates it", "SECONDS"),
+    by: numberFlag(incrementKey, "by", "The amount, which may be negative (default 1)", "N"),
+    min: numberFlag(incrementKey, "min", "Refuse a result below this", "N"),
+    max: numberFlag(incrementKey, "max", "Refuse a result above this", "N"),
+    ttl: numberFlag(incrementKey, "ttl", "Seconds until the key expires, if this creates it", "SECONDS"),
   },
   async run(context, store, key) {
     const { min = -Infinity, max = Infinity } = context.flags;
@@ -108,8 +108,8 @@ export const keysCommand = clientCommand({
   args: [storeParameter],
   flags: {
     prefix: prefixFlag,
-    after: fieldFlag(listKeys.input, "after", "Only keys above this one", "KEY"),
-    before: fieldFlag(listKeys.input, "before", "Only keys below this one", "KEY"),
+    after: fieldFlag(listKeys, "after", "Only keys above this one", "KEY"),
+    before: fieldFlag(listKeys, "before", "Only keys below this one", "KEY"),
     reverse: switchFlag("Begin with the highest key"),
     limit: optionalFlag("List at most this many keys (default: all)", "N", integerBetween("--limit", 1, MAX_LISTED)),
     values: switchFlag("Print each key's value after a tab"),

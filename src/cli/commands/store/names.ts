@@ -10,9 +10,13 @@ import { fieldParser, optionalFlag } from "../../support/definition/flags.ts";
 import { validName } from "../../support/definition/names.ts";
 
 export const storeParameter = { brief: "Name of the store", placeholder: "STORE" } as const;
-export const keyParameter = { brief: "The key", placeholder: "KEY", parse: fieldParser("KEY", Key) } as const;
+export const keyParameter = { brief: "The key", placeholder: "KEY", parse: fieldParser("KEY", () => Key) } as const;
 
-export const prefixFlag = optionalFlag("Only keys with this prefix", "PREFIX", fieldParser("--prefix", KeyPart));
+export const prefixFlag = optionalFlag(
+  "Only keys with this prefix",
+  "PREFIX",
+  fieldParser("--prefix", () => KeyPart),
+);
 
 /** A store exists while it holds anything. */
 function exists({ keys, dedupe_ids: ids, effects }: Output<"stores.stats">): boolean {

@@ -34,7 +34,7 @@ export const storeLsCommand = clientCommand({
   brief: "List stores",
   json: `{stores: [{${FIGURES}}]}`,
   flags: {
-    prefix: fieldFlag(listStores.input, "prefix", "List only names with this prefix", "PREFIX"),
+    prefix: fieldFlag(listStores, "prefix", "List only names with this prefix", "PREFIX"),
     blocked: switchFlag("List only stores whose effects a target refuses"),
     names: switchFlag("Print only the names, one on each line"),
   },

@@ -19,7 +19,7 @@ import { checkStoreName, prefixFlag, storeParameter } from "./names.ts";
 const watchFlags = {
   prefix: prefixFlag,
   after: fieldFlag(
-    readChanges.input,
+    readChanges,
     "after",
     "Continue after this version, or an export's position (default: only new changes)",
     "POSITION",

@@ -48,9 +48,9 @@ export const configureCommand = clientCommand({
   ],
   args: [topicParameter],
   flags: {
-    retention: numberFlag(configureTopic.input, "retention", "Seconds to keep an event for listeners", "SECONDS"),
-    maxBytes: numberFlag(configureTopic.input, "max_bytes", "Maximum bytes of events to keep", "N"),
-    dedupeWindow: numberFlag(configureTopic.input, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
+    retention: numberFlag(configureTopic, "retention", "Seconds to keep an event for listeners", "SECONDS"),
+    maxBytes: numberFlag(configureTopic, "max_bytes", "Maximum bytes of events to keep", "N"),
+    dedupeWindow: numberFlag(configureTopic, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
   },
   async run(context, topic) {
     const { retention, maxBytes, dedupeWindow } = context.flags;

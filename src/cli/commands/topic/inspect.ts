@@ -30,7 +30,7 @@ export const statsCommand = clientCommand({
 export const topicLsCommand = clientCommand({
   brief: "List topics",
   details: ["The backlog is that of the subscribed queue that is furthest behind."],
-  flags: { prefix: fieldFlag(listTopics.input, "prefix", "List only names with this prefix", "PREFIX") },
+  flags: { prefix: fieldFlag(listTopics, "prefix", "List only names with this prefix", "PREFIX") },
   async run(context) {
     const { prefix } = context.flags;
     const pages = await allPages((after = "") => callTopics(context, "topics.list", { prefix, after, limit: PAGE }));

@@ -18,7 +18,7 @@ import { callTopics, keysFlag, topicParameter } from "./requests.ts";
 
 const listenFlags = {
   after: fieldFlag(
-    readTopic.input,
+    readTopic,
     "after",
     'Continue after this position, or "start" for all kept events (default: only new events)',
     "POSITION",

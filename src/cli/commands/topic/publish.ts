@@ -12,13 +12,8 @@ import { plain } from "../../support/streams/output.ts";
 import { callTopics, topicParameter } from "./requests.ts";
 
 const publishFlags = {
-  key: fieldFlag(publishEvent.input, "key", "Key that the filters of listeners and subscriptions match", "KEY"),
-  dedupeId: fieldFlag(
-    publishEvent.input,
-    "dedupe_id",
-    "Publish at most once per id within the topic's dedupe window",
-    "ID",
-  ),
+  key: fieldFlag(publishEvent, "key", "Key that the filters of listeners and subscriptions match", "KEY"),
+  dedupeId: fieldFlag(publishEvent, "dedupe_id", "Publish at most once per id within the topic's dedupe window", "ID"),
   ndjson: switchFlag("Publish each line of standard input as an event"),
   resume: resumeFlag,
 };

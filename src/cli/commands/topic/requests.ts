@@ -11,7 +11,7 @@ export const topicParameter = { brief: "Name of the topic", placeholder: "TOPIC"
 export const keysFlag = optionalFlag(
   "Only events with these keys, or with prefixes that end in * (default: all)",
   "KEY,KEY…",
-  (keys) => fieldParser("--keys", readTopic.input.shape.key)(keys.replaceAll(/, +/g, ",")),
+  (keys) => fieldParser("--keys", () => readTopic.input.shape.key)(keys.replaceAll(/, +/g, ",")),
 );
 
 /** Like `context.call`, but checks the names first. */

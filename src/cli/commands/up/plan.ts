@@ -4,13 +4,14 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { PassingStartError, StartError } from "../../../core/kernel/start-error.ts";
 import type { SurveyedData } from "../../../node/server/assembly/startup/data-survey.ts";
-import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../node/server/features/ledger/genesis.ts";
+import { GENESIS_FILE, readGenesis, writeGenesis } from "../../../node/server/features/ledger/genesis.ts";
 import { PEER_PORT_OFFSET } from "../../../node/settings/addresses.ts";
 import type { ClusterSettings } from "../../../node/settings/settings.ts";
 import { checkWorkingDirectory } from "../../../node/settings/working-directory.ts";
 import { forwardedFlags } from "./forward.ts";
 import type { LogFormat } from "../../../node/settings/definitions.ts";
 import { portOwnerCommand } from "../../../node/io/platform.ts";
+import { secretsFile } from "../../../node/server/plumbing/base/configuration.ts";
 
 /** With a smaller budget, an ordinary load would make a node refuse work. */
 const MIN_MEMORY_MIB = 384;

@@ -5,11 +5,19 @@ import { STANDARD_STREAM } from "../../../api/text/read-file.ts";
 import { findVariable } from "../../../node/settings/settings.ts";
 import type { CliContext } from "../../context.ts";
 import { CliError } from "../cli-error.ts";
-import { type Argument, type FlagDefinitions, jsonFlag } from "./flags.ts";
+import type { Argument, FlagDefinitions } from "./flags.ts";
 import { type CommandHelp, help } from "./help.ts";
 import { jsonText, plain } from "../streams/output.ts";
 import { kebabCase, variableName } from "../../../node/settings/setting.ts";
 import { misspelledVariables } from "../../../node/settings/variables.ts";
+
+/** `runCli` also looks for `--json`, to format errors. */
+export const jsonFlag = {
+  kind: "boolean",
+  default: false,
+  withNegated: false,
+  brief: "Print results and errors as JSON",
+} as const;
 
 type Parsed<Definition> = Definition extends { readonly parse: (input: string) => infer Value } ? Value : string;
 

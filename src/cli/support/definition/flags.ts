@@ -28,9 +28,6 @@ export interface TargetFlags {
   readonly tokenFile?: string | undefined;
 }
 
-/** `runCli` also looks for `--json`, to format errors. */
-export const jsonFlag = switchFlag("Print results and errors as JSON");
-
 export function switchFlag(brief: string) {
   return { kind: "boolean", default: false, withNegated: false, brief } as const;
 }
@@ -76,15 +73,26 @@ export function nameFlag(flag: `--${string}`, brief: string, placeholder: string
  * Defines an optional flag for a field of an API operation. An invalid value exits with 64 and names the flag, before
  * any request is sent.
  *
- * @param input the operation's input schema; its field `dedupe_id` becomes `--dedupe-id`
+ * @param fields the operation, or a schema; its field `dedupe_id` becomes `--dedupe-id`
  */
 export function fieldFlag<Shape extends z.core.$ZodLooseShape>(
-  input: z.ZodObject<Shape>,
+  fields: Fields<Shape>,
   field: keyof Shape & string,
   brief: string,
   placeholder: string,
 ) {
-  return optionalFlag(brief, placeholder, fieldParser(flagOfField(field), input.shape[field]));
+  return optionalFlag(
+    brief,
+    placeholder,
+    fieldParser(flagOfField(field), () => schemaOf(fields, field)),
+  );
+}
+
+type Fields<Shape extends z.core.$ZodLooseShape> = z.ZodObject<Shape> | { readonly input: z.ZodObject<Shape> };
+
+/** Reading an operation's input builds it, so call this only for a flag that was given. */
+function schemaOf<Shape extends z.core.$ZodLooseShape>(fields: Fields<Shape>, field: keyof Shape): z.core.SomeType {
+  return ("input" in fields ? fields.input : fields).shape[field];
 }
 
 function flagOfField(field: string): string {
@@ -93,21 +101,21 @@ function flagOfField(field: string): string {
 
 /** A {@link fieldFlag} for a count. With the placeholder SECONDS, it is for a duration, which may have units. */
 export function numberFlag<Shape extends z.core.$ZodLooseShape>(...definition: Parameters<typeof fieldFlag<Shape>>) {
-  const [{ shape }, field, , placeholder] = definition;
+  const [fields, field, , placeholder] = definition;
   const flag = fieldFlag(...definition);
   const parse =
     placeholder === "SECONDS"
-      ? secondsParser(flagOfField(field), shape[field])
+      ? secondsParser(flagOfField(field), () => schemaOf(fields, field))
       : (input: string): number => Number(flag.parse(input));
   return { ...flag, parse } as const;
 }
 
 /** The API takes plain seconds, so a duration with units is converted before the field's schema checks its range. */
-function secondsParser(flag: string, field: z.core.SomeType): (input: string) => number {
+function secondsParser(flag: string, field: () => z.core.SomeType): (input: string) => number {
   return (input) => {
     const ms = durationMsOf(input);
     const seconds = ms === undefined ? input : ms / 1000;
-    const refused = (field as z.ZodType).safeParse(seconds).error?.issues[0]?.message;
+    const refused = (field() as z.ZodType).safeParse(seconds).error?.issues[0]?.message;
     if (refused === undefined) return Number(seconds);
     throw new StartError(`${flag} ${refused}, not ${shownName(input)}. ${UNITS_HINT}`);
   };
@@ -123,9 +131,9 @@ export function integerBetween(flag: string, minimum: number, maximum: number): 
 }
 
 /** Validates a positional argument, or a flag that is not named after its field, against the field's schema. */
-export function fieldParser(name: string, field: z.core.SomeType): (input: string) => string {
+export function fieldParser(name: string, field: () => z.core.SomeType): (input: string) => string {
   return (input) => {
-    const refused = (field as z.ZodType).safeParse(input).error?.issues[0]?.message;
+    const refused = (field() as z.ZodType).safeParse(input).error?.issues[0]?.message;
     if (refused === undefined) return input;
     throw new StartError(`${name} ${refused}, not ${shownName(input)}.`);
   };

@@ -56,8 +56,8 @@ test("an operation without a handler fails an assertion", async () => {
   const unknown = operation({
     name: "no.such",
     summary: "",
-    input: z.strictObject({}),
-    output: z.strictObject({}),
+    input: () => z.strictObject({}),
+    output: () => z.strictObject({}),
     errors: [],
     access: { role: "none", scope: "status" },
     retry: "read",

@@ -23,6 +23,7 @@ import { readFileWithin, STANDARD_STREAM } from "../../../../api/text/read-file.
 import { nodeLimits } from "../../../limits.ts";
 import { noteCreation } from "./key-use.ts";
 import { permissionsOf } from "../../../io/platform.ts";
+import { secretsFile } from "../../plumbing/base/configuration.ts";
 
 /** Format version of the secrets files and of a first genesis file. */
 const FORMAT = 1;
@@ -102,10 +103,6 @@ export interface LedgerIdentity {
 }
 
 export const GENESIS_FILE = "genesis.json";
-
-export function secretsFile(node: string): string {
-  return `${node}.secrets.json`;
-}
 
 /**
  * Generates the keys of a new ledger. Writes the public genesis file, and a private secrets file for each node and for

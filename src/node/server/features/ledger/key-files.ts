@@ -9,7 +9,8 @@ import { errorCode } from "../../../../core/kernel/thrown.ts";
 import { newEd25519KeyPair } from "../../../io/crypto/ed25519.ts";
 import { replaceableFile, syncDirectory, writeFileDurably } from "../../../io/disk/durable-file.ts";
 import { StartError } from "../../../../core/kernel/start-error.ts";
-import { readSecrets, type Secrets, secretsFile, secretsText } from "./genesis.ts";
+import { readSecrets, type Secrets, secretsText } from "./genesis.ts";
+import { secretsFile } from "../../plumbing/base/configuration.ts";
 
 /** Every method throws {@link StartError}. */
 export class KeyFiles {

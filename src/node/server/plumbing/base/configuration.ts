@@ -74,6 +74,10 @@ export const SQS_KEY_FILE = "sqs.key";
 /** The largest size of the access file, and of the SQS key file. */
 export const MAX_KEY_FILE_BYTES = 4096;
 
+export function secretsFile(node: string): string {
+  return `${node}.secrets.json`;
+}
+
 export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;
 }

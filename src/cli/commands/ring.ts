@@ -1,3 +1,4 @@
+import { buildRouteMap } from "@stricli/core";
 import type { Output } from "../../library/client/operations.ts";
 import { shardOf } from "../../core/ring/shard-of.ts";
 import { CliError } from "../support/cli-error.ts";
@@ -8,7 +9,7 @@ import { clientCommand } from "../support/definition/client-command.ts";
 
 type Group = Output<"cluster.status">["groups"][number];
 
-export const ringShowCommand = clientCommand({
+const ringShowCommand = clientCommand({
   brief: "Show where queue shards are placed, and why",
   details: [
     "Lists each shard's leader, preferred leader and replicas, as the contacted node sees them. A shard moves " +
@@ -41,6 +42,12 @@ export const ringShowCommand = clientCommand({
       head + tableText(context, ["shard", "leader", "preferred", "replicas", "why"], shown.map(rowOf));
     context.print({ ...(queue !== undefined && { queue }), shards: shown.map(shardView) }, text);
   },
+});
+
+export const ringRoutes = buildRouteMap({
+  routes: { show: ringShowCommand },
+  aliases: { ls: "show", list: "show" },
+  docs: { brief: "Show shard placement" },
 });
 
 function shardView(shard: Group) {

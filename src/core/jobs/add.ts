@@ -126,7 +126,7 @@ export function addOne(queue: Queue, job: NewJob, onDuplicate?: () => void): Add
 
 /** Advances the counter of automatic job ids. As in BullMQ, a job with a custom id advances it too. */
 export function countId(queue: Queue): void {
-  queue.change({ lastId: (queue.head.lastId || queue.table.deps.jobIdFloor) + 1 });
+  queue.setCounter("lastId", (queue.head.lastId || queue.table.deps.jobIdFloor) + 1);
 }
 
 /** Adding an id that already exists creates no job (rule J1), but it can attach the existing job to a parent. */

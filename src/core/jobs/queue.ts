@@ -63,6 +63,8 @@ export class Queues {
   }
 }
 
+type Counter = "lastId" | "added" | "retried";
+
 export class Queue {
   /** `PREFIX:QUEUE`. */
   readonly key: string;
@@ -73,6 +75,8 @@ export class Queue {
   readonly nowMs: number;
   head: QueueHead;
   private stored: QueueHead;
+  /** The copy of the head that {@link setCounter} may change in place. */
+  private counted: (Omit<QueueHead, Counter> & Record<Counter, number>) | undefined;
 
   constructor(
     readonly siblings: Queues,
@@ -141,8 +145,14 @@ export class Queue {
     this.head = { ...this.head, ...changes };
   }
 
+  /** Like {@link change}, but copies the head only once, because a command may count a thousand jobs. */
+  setCounter(counter: Counter, value: number): void {
+    if (this.head !== this.counted) this.head = this.counted = { ...this.head };
+    this.counted[counter] = value;
+  }
+
   countTotal(total: "added" | "retried"): void {
-    if (this.table.rules.countsTotals) this.change({ [total]: this.head[total] + 1 });
+    if (this.table.rules.countsTotals) this.setCounter(total, this.head[total] + 1);
   }
 
   save(): void {

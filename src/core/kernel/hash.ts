@@ -58,9 +58,10 @@ export class Hash extends TextHash {
     }
     if (typeof value !== "object" || value === null) return this.text(String(value));
     this.text("o");
-    const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-    fields.sort(([a], [b]) => (a < b ? -1 : 1));
-    for (const [name, field] of fields) this.text(name).value(field);
+    for (const name of Object.keys(value).sort()) {
+      const field = (value as Record<string, unknown>)[name];
+      if (field !== undefined) this.text(name).value(field);
+    }
     return this.text("e");
   }
 }

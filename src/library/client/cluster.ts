@@ -125,6 +125,12 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         return Promise.reject(error);
       }
     },
+    ...closingMethods(caller),
+  };
+}
+
+export function closingMethods(caller: Caller): Pick<Cluster, "close" | typeof Symbol.asyncDispose> {
+  return {
     // The default makes `close.length` 0. Otherwise `afterAll(cluster.close)` would wait for a `done` callback.
     close: async (given = {}) => caller.close(readClosingOptions("close", given, { timeoutMs: readNumber }).timeoutMs),
     [Symbol.asyncDispose]: () => caller.close(),

@@ -14,11 +14,14 @@ import type { NearCacheOptions } from "./near-cache.ts";
 import { type OptionReaders, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
+import { rateLimitMethods } from "./rate-limit.ts";
 import { type Fetch, isServerRuntime, isWorkerd, networkOf, runtime, variable } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
 import { isPromise, readFlag, readHook, readNumber, readText, wrongValue } from "./values.ts";
 import { warn, warnOnce } from "./warnings.ts";
+
+export type Addresses = string | URL | readonly (string | URL)[];
 
 export interface ConnectOptions {
   /** Shows operators which process holds a lock or works on a queue. Defaults to `HOST:PID`. */
@@ -103,44 +106,20 @@ export const connectOptions: OptionReaders<ConnectOptions> = {
  * await local.close();
  * ```
  */
-export function connect(urls?: string | URL | readonly (string | URL)[], options?: ConnectOptions): Cluster;
+export function connect(urls?: Addresses, options?: ConnectOptions): Cluster;
 export function connect(options: ConnectOptions): Cluster;
-export function connect(
-  first?: string | URL | readonly (string | URL)[] | ConnectOptions,
-  second?: ConnectOptions,
-  next?: unknown,
-): Cluster {
-  const isOptions = isOptionsObject(first);
-  if (isOptions && second) throw badOption("connect takes its addresses first, and then its options in one object.");
-  const given = readOptions("connect", isOptions ? first : second, connectOptions, next) as Settings;
-  const addresses = addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
-  const { urls, ...credentials } = accessOf(addresses.match(/[^\s,]+/g) ?? [addresses], given);
-  const options = { ...given, ...credentials };
-  const { clock = systemClock, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
-  if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
+export function connect(first?: Addresses | ConnectOptions, second?: ConnectOptions, next?: unknown): Cluster {
+  const { urls, options, create } = prepareClient("connect", [first, second, next], connectOptions, transportOf);
   if (options.nearCache && !isServerRuntime) warnOnce("the near cache is off, because it needs Node, Bun or Deno.");
-  const create = (isShared?: boolean, views?: RecentViews): Caller => {
-    const caller = new Caller({
-      ...options,
-      urls,
-      clock,
-      name: nameOf(options),
-      hasToken: options.token !== undefined,
-      namesCalls: true,
-      onSkipped: warnOfSkipped,
-      // On workerd, a WebSocket that is not closed stays open after its request.
-      transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock, views),
-      // The hook runs in the caller's async context, which its span needs. `bindContext` keeps any context that the
-      // hook enters from leaking back to the caller.
-      trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
-      onConnectionChange: options.onConnectionChange && deferCallback(options.onConnectionChange),
-    });
-    caller.on("replaced", deferCallback(onClusterReplaced));
-    return caller;
-  };
   if (isWorkerd) {
     const views: RecentViews = new Map();
-    return perRequest(create, (options.transport ?? "http") === "http" ? () => create(true, views) : undefined);
+    const usesHttp = (options.transport ?? "http") === "http";
+    return perRequest(create, (caller) => ({
+      ...clusterOver(caller),
+      // Each call of a rate limit gets a client that skips the status request, which normally opens a link. A closed
+      // client must refuse the call.
+      ...(usesHttp && rateLimitMethods(() => (caller.isClosing ? caller : create(true, views)))),
+    }));
   }
   const caller = create();
   return withBackendAccess(clusterOver(caller, options.nearCache), {
@@ -151,6 +130,53 @@ export function connect(
     settings: () => portableSettings(urls, options),
     retain: (onFailure) => caller.retainForJobs(onFailure),
   });
+}
+
+interface PreparedClient {
+  readonly urls: readonly string[];
+  readonly options: Settings;
+  readonly create: (isShared?: boolean, views?: RecentViews) => Caller;
+}
+
+/** Checks the arguments of `connect` or of a function like it, and completes them from the environment. */
+export function prepareClient(
+  method: string,
+  [first, second, next]: readonly [Addresses | ConnectOptions | undefined, ConnectOptions | undefined, unknown],
+  readers: Partial<typeof connectOptions>,
+  chooseTransport: typeof transportOf,
+): PreparedClient {
+  const isOptions = isOptionsObject(first);
+  if (isOptions && second) throw badOption(`${method} takes its addresses first, and then its options in one object.`);
+  const given = readOptions(method, isOptions ? first : second, readers as typeof connectOptions, next) as Settings;
+  const addresses = addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
+  const { urls, ...credentials } = accessOf(addresses.match(/[^\s,]+/g) ?? [addresses], given);
+  const options = { ...given, ...credentials };
+  const { clock = systemClock, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
+  if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
+  const create = (isShared?: boolean, views?: RecentViews): Caller => {
+    const caller = new Caller({
+      ...options,
+      urls,
+      clock,
+      name: nameOf(options),
+      hasToken: options.token !== undefined,
+      namesCalls: true,
+      onSkipped: warnOfSkipped,
+      // On workerd, a WebSocket that is not closed stays open after its request.
+      transport: chooseTransport(
+        isShared ? { ...options, transport: options.transport ?? "http" } : options,
+        clock,
+        views,
+      ),
+      // The hook runs in the caller's async context, which its span needs. `bindContext` keeps any context that the
+      // hook enters from leaking back to the caller.
+      trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
+      onConnectionChange: options.onConnectionChange && deferCallback(options.onConnectionChange),
+    });
+    caller.on("replaced", deferCallback(onClusterReplaced));
+    return caller;
+  };
+  return { urls, options, create };
 }
 
 function portableSettings(urls: readonly string[], options: Settings): ClientSettings | undefined {
@@ -180,6 +206,7 @@ function accessOf(addresses: readonly string[], given: Settings): Pick<ClientSet
   const ca = given.ca ?? (mayUseTls && isSet("MUFAKAT_CA") ? files?.readCa() : undefined);
   const named = given.token ?? variable("MUFAKAT_TOKEN") ?? (isSet("MUFAKAT_TOKEN_FILE") ? files?.readToken() : "");
   const token = named?.trim() || undefined;
+  if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
   return { urls: urlsWith(ca !== undefined, token !== undefined), token, ca };
 }
 
@@ -220,7 +247,6 @@ function warnOfSkipped({ code, message }: MufakatError): void {
 function transportOf(options: Settings, clock: Clock, views: RecentViews | undefined): Transport {
   const { transport, token } = options;
   if (typeof transport === "function") return transport;
-  if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
   const { fetch, WebSocket } = networkOf(options);
   const http = httpTransport({ clock, fetch, token, views });
   const socket = WebSocket && socketTransport({ clock, WebSocket, token });

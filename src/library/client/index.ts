@@ -3,6 +3,7 @@ export type { CallOptions, CloseOptions, RequestOptions, TraceHook } from "./cal
 export type { Clock } from "./clock.ts";
 export type { Cluster } from "./cluster.ts";
 export { connect, type ConnectOptions } from "./connect.ts";
+export { connectPublisher, type PublisherOptions, type PublishingClient } from "./connect-publisher.ts";
 export type { ConnectionState } from "./connection-watch.ts";
 export { MufakatError } from "./errors.ts";
 export type { FileContents } from "./file-contents.ts";

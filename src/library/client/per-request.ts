@@ -1,7 +1,5 @@
 import type { Caller } from "./caller.ts";
-import { type Cluster, clusterOver } from "./cluster.ts";
 import type { Hold } from "./locks/hold.ts";
-import { rateLimitMethods } from "./rate-limit.ts";
 
 declare const WebSocketPair: new () => readonly [{ readonly readyState: number }];
 type Members = Record<PropertyKey, (...args: unknown[]) => unknown>;
@@ -35,10 +33,9 @@ const HANDLES: readonly PropertyKey[] = [
  *
  * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its
  * client
- * @param createForTake makes a client for one call of a rate limit, which skips the status request that normally opens
- * a link
+ * @param over makes the methods of one request's client
  */
-export function perRequest(create: (isShared?: boolean) => Caller, createForTake: (() => Caller) | undefined): Cluster {
+export function perRequest<Client>(create: (isShared?: boolean) => Caller, over: (caller: Caller) => Client): Client {
   let isShared = false;
   const atModuleScope = create();
   const own = new WeakSet<Caller>();
@@ -57,13 +54,9 @@ export function perRequest(create: (isShared?: boolean) => Caller, createForTake
     return caller;
   };
   // This creates the client of the current request, if there is one. That must happen before `isShared` is set.
-  const cluster = proxyPerRequest(choose, (caller) => ({
-    ...clusterOver(caller),
-    // A closed client must refuse the call.
-    ...(createForTake && rateLimitMethods(() => (caller.isClosing ? caller : createForTake()))),
-  }));
+  const client = proxyPerRequest(choose, over);
   isShared = true;
-  return cluster as unknown as Cluster;
+  return client as Client;
 }
 
 /** @returns an object whose methods call those of the object that `make` returns for the current request */

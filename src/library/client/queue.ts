@@ -264,17 +264,13 @@ const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
 const purgeOptions = { ...requestOptions, part: readText };
 const redriveOptions = { ...requestOptions, max: readLimit };
 
-function queueOf<Data>(
-  caller: Caller,
-  publisher: Pick<Publisher<BatchMessage<unknown>, unknown, Published>, "publish">,
-  givenName: string,
-): Queue<Data> {
-  const queue = readForHandle(readText, givenName, "The queue's name");
-  const callQueue = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
-    caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));
+type MessagePublisher = Pick<Publisher<BatchMessage<unknown>, unknown, Published>, "publish">;
+
+export function queuePublishing<Data>(
+  publisher: MessagePublisher,
+  queue: () => string,
+): Pick<Queue<Data>, "publish" | "publishBatch"> {
   return {
-    name: nameOrGiven(queue, givenName),
-    ...pushMethods(caller, queue),
     async publish(data, given, next?: unknown) {
       const options = readOptions("queue.publish", given, publishOptions, next);
       return (await publisher.publish(queue(), [{ ...options, data }], options))[0] as Published;
@@ -285,6 +281,17 @@ function queueOf<Data>(
         readList(messages, "messages").map(readMessage),
         checked("publishBatch", options, next),
       ),
+  };
+}
+
+function queueOf<Data>(caller: Caller, publisher: MessagePublisher, givenName: string): Queue<Data> {
+  const queue = readForHandle(readText, givenName, "The queue's name");
+  const callQueue = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
+    caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));
+  return {
+    name: nameOrGiven(queue, givenName),
+    ...pushMethods(caller, queue),
+    ...queuePublishing(publisher, queue),
     work: (handler, options) => new QueueWorker<Data>(caller, queue(), handler, options),
     workBatch: (handler, options) => workBatch(caller, queue(), handler, options),
     drain: async (handler, options) => drain(caller, queue(), handler, options),

@@ -189,7 +189,7 @@ const listenOptions: OptionReaders<ListenOptions> = {
 export function topicMethods(caller: Caller): TopicMethods {
   const shared = {
     caller,
-    publisher: new Publisher(caller, destinationOf(caller)),
+    publisher: new Publisher(caller, topicDestination(caller)),
     reads: new SharedReads(caller, "topics.read"),
   };
   return {
@@ -200,7 +200,7 @@ export function topicMethods(caller: Caller): TopicMethods {
   };
 }
 
-function destinationOf(caller: Caller): EventDestination {
+export function topicDestination(caller: Caller): EventDestination {
   return {
     kind: "topic",
     split: (events) =>
@@ -217,12 +217,11 @@ function destinationOf(caller: Caller): EventDestination {
   };
 }
 
-function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string): Topic<Data> {
-  const topic = readForHandle(readText, givenName, "The topic's name");
-  const checked = (method: string, options?: RequestOptions, next?: unknown) =>
-    readOptions(`topic.${method}`, options, requestOptions, next);
+export function topicPublishing<Data>(
+  publisher: Shared["publisher"],
+  topic: () => string,
+): Pick<Topic<Data>, "publish" | "publishBatch"> {
   return {
-    name: nameOrGiven(topic, givenName),
     async publish(data, given, next?: unknown) {
       const options = readOptions("topic.publish", given, publishOptions, next);
       const { key, dedupeId } = options;
@@ -230,6 +229,18 @@ function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string):
     },
     publishBatch: async (events, options, next?: unknown) =>
       publisher.publish(topic(), readList(events, "events").map(readEvent), checked("publishBatch", options, next)),
+  };
+}
+
+function checked(method: string, options?: RequestOptions, next?: unknown): RequestOptions {
+  return readOptions(`topic.${method}`, options, requestOptions, next);
+}
+
+function topicOf<Data>({ caller, publisher, reads }: Shared, givenName: string): Topic<Data> {
+  const topic = readForHandle(readText, givenName, "The topic's name");
+  return {
+    name: nameOrGiven(topic, givenName),
+    ...topicPublishing(publisher, topic),
     async listen(handler, given) {
       refuseGenerator(readFunction(handler, "The handler"), "The handler");
       const { keys, after, ...options } = readOptions("topic.listen", given, listenOptions);

@@ -28,7 +28,8 @@ import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** These ceilings are a little above the real sizes. They catch an accident, such as the server's code in the client. */
 const MAX_INSTALLED_BYTES = 2_400_000;
-const MAX_GZIPPED_BYTES = 80_000;
+const MAX_GZIPPED_BYTES = 82_000;
+const MAX_GZIPPED_PUBLISHER_BYTES = 37_000;
 const MAX_GZIPPED_VERIFIER_BYTES = 16_000;
 
 const folder = temporaryDirectory();
@@ -122,6 +123,11 @@ describe("the client package", () => {
     const console = { warn: (text: string) => reports.push(text) };
     runInNewContext(code, { ...web, console, report: (value: object) => reports.push({ ...value }) });
     expect(reports).toEqual([expect.stringContaining("the near cache is off"), { name: "client", stats: undefined }]);
+  });
+
+  test("lets a bundler drop the other features from a program that only publishes", async () => {
+    const code = await bundled('export { connectPublisher } from "@mufakat/client";', { target: "browser" });
+    expectSize("connectPublisher, minified and gzipped", Bun.gzipSync(code).length, MAX_GZIPPED_PUBLISHER_BYTES);
   });
 
   test("lets a bundler drop the client from a program that only verifies receipts", async () => {

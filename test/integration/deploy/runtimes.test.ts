@@ -238,6 +238,25 @@ test("the guide's Hono application serves several requests with a job queue in i
   expect(await (await worker.fetch(`/reports/${id}`)).json()).toEqual({ state: "completed", result: "ready" });
 });
 
+test("on workerd, a publisher in the module's scope serves requests in turn and at once", async () => {
+  const code = `
+    import { connectPublisher } from "mufakat";
+    const publisher = connectPublisher("${nodes.url("node1")}");
+    const queue = publisher.queue("edge-clicks"), topic = publisher.topic("edge-clicks");
+    export default {
+      async fetch(request) {
+        if (request.method !== "POST") return new Response("");
+        await Promise.all([queue.publish(1), queue.publishBatch([{ data: 2 }, { data: 3 }])]);
+        return Response.json((await topic.publish("clicked")).position);
+      },
+    };`;
+  await using worker = await Server.onWorkerd(write("publisher.mjs", code));
+  const click = async () => Number(await (await worker.fetch("/", { method: "POST" })).text());
+  const positions = [await click(), await click(), ...(await Promise.all([click(), click()]))];
+  expect(new Set(positions.filter(Number.isInteger)).size, worker.output).toBe(4);
+  expect((await other.queue("edge-clicks").stats()).ready).toBe(12);
+});
+
 test("on workerd, a store in the module's scope serves requests in turn and at once", async () => {
   const code = `
     import { connect } from "mufakat";

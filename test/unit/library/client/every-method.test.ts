@@ -15,7 +15,14 @@ import type {
   Store,
   Topic,
 } from "../../../../src/library/client/index.ts";
-import { connect, handlePush, RawJson, RetryLaterError, verifyReceipt } from "../../../../src/library/client/index.ts";
+import {
+  connect,
+  connectPublisher,
+  handlePush,
+  RawJson,
+  RetryLaterError,
+  verifyReceipt,
+} from "../../../../src/library/client/index.ts";
 import { keyvStore } from "../../../../src/library/keyv/index.ts";
 import { createAdapter } from "../../../../src/library/socket-io/index.ts";
 import { libraryLimits } from "../../../../src/library/limits.ts";
@@ -168,6 +175,7 @@ const ofLedger: Calls<Ledger> = {
 /** Further places that take options. They have no request of their own, so the tests of time limits skip them. */
 const others: Record<string, Call> = {
   connect: (_, options) => connect("a:1", options).close(),
+  connectPublisher: (_, options) => connectPublisher("a:1", options).close(),
   "worker.stop": (cluster, options, handler) => cluster.queue("q").work(handler).stop(options),
   "a message of publishBatch": (cluster, options) => cluster.queue("q").publishBatch([{ data: 1, ...options }]),
   "an event of publishBatch": (cluster, options) => cluster.topic("t").publishBatch([{ data: 1, ...options }]),

@@ -98,7 +98,8 @@ export function printJson(value: unknown, places: JsonPlaces | true | undefined)
     for (const element of value) text += `${text && ","}${printJson(element, places)}`;
     return `[${text}]`;
   }
-  for (const [name, member] of Object.entries(value)) {
+  for (const name of Object.keys(value)) {
+    const member = (value as Record<string, unknown>)[name];
     if (member !== undefined) text += `${text && ","}${JSON.stringify(name)}:${printJson(member, places[name])}`;
   }
   return `{${text}}`;

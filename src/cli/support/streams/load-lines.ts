@@ -101,7 +101,8 @@ function isKeyReused(error: unknown): boolean {
 function advice(point: ResumePoint): string {
   const command = `send the same input with --resume ${pointText(point)}`;
   if (point.lastLine === undefined) return `To go on, ${command}.`;
-  const minutes = limits.idempotencyKeyKeepMs / 60_000;
+  // The key's time began when the batch was stored, which may have been at the first of many attempts.
+  const minutes = (limits.idempotencyKeyKeepMs - limits.maxRetryMs) / 60_000;
   return `To go on, ${command} within ${minutes} minutes; later, lines ${point.firstLine} to ${point.lastLine} could be stored twice.`;
 }
 

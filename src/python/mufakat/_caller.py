@@ -8,16 +8,15 @@ import threading
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-import h11
-
 from . import _limits as limits
 from ._clock import monotonic, time
-from ._connection import Connection, Reply, SilenceError, is_network_failure
+from ._connection import Connection, SilenceError, is_network_failure
 from ._descriptors import is_shortage
 from ._errors import MufakatError, closed_error, connection_error, copy_error, warn_once
 from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
+from ._replies import Reply
 from ._retries import Retries
 from ._routes import READ_CHANGES, READ_TOPIC, Fields, Route, format_request, read_reply
 from ._serializer import PLAIN, Serializer
@@ -298,7 +297,7 @@ class Caller:
     ) -> None:
         try:
             reply = await connection.advance(waiter, monotonic() + OPEN_TIMEOUT)
-        except OSError, h11.ProtocolError:
+        except OSError:
             return
         finally:
             self.nodes.discard(connection)

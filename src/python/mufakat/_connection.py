@@ -1,29 +1,26 @@
-"""One HTTP connection. h11 writes and parses the messages, and does no I/O.
+"""One HTTP connection.
 
 Libraries that own their sockets may send a request again when a reused connection breaks, do not always tell whether
 a request was sent, and tie a connection to one event loop. This socket never blocks, so any `Waiter` can use it.
 """
 
 import contextlib
-import errno
-import functools
 import os
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import urlsplit
-
-import h11
 
 from . import _limits as limits
 from ._clock import monotonic, time
 from ._errors import is_from_signal
+from ._replies import Reply, ReplyReader
 from ._waiting import Waiter
 
 MAX_IDLE = limits.CONNECTION_IDLE_MS / 1000 - 6
 """A node closes an idle connection, and its timer is coarse. A write that met the closing would be unanswered."""
-MAX_CHECKED_HEADERS = 16
+_NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 
 
 class SilenceError(OSError):
@@ -32,15 +29,9 @@ class SilenceError(OSError):
 
 def is_network_failure(error: BaseException) -> bool:
     """False for an application's own `TimeoutError`, which a signal handler or gevent raises within the client."""
-    if isinstance(error, SilenceError | h11.RemoteProtocolError):
+    if isinstance(error, SilenceError):
         return True
     return isinstance(error, OSError) and error.errno is not None and not is_from_signal(error)
-
-
-class Reply(NamedTuple):
-    status: int
-    headers: dict[bytes, bytes]
-    body: bytes
 
 
 class Connection:
@@ -48,21 +39,17 @@ class Connection:
 
     def __init__(self, url: str, token: str | None) -> None:
         self._url = urlsplit(url)
-        self._headers = [("Host", self._url.netloc), ("User-Agent", "mufakat-python")]
-        if token is not None:
-            self._headers.append(("Authorization", f"Bearer {token}"))
-        self._checked_headers: dict[int | None, Any] = {}
-        """The headers of earlier requests, by the length of the body. h11 does not check its own objects again."""
-        self._http: h11.Connection
+        authorization = "" if token is None else f"Authorization: Bearer {token}\r\n"
+        self._headers = f"Host: {self._url.netloc}\r\nUser-Agent: mufakat-python\r\n{authorization}"
+        self._reader: ReplyReader
         self._socket: socket.socket
-        self._unsent = memoryview(b"")
-        self._received: list[Any] = []
+        self._unsent: bytes | memoryview = b""
         self._used_at = 0.0
         self.generation = 0
         """The generation of the cluster that has answered on it."""
 
     async def open(self, waiter: Waiter, tls: ssl.SSLContext | None, seconds: float) -> None:
-        self._http = h11.Connection(h11.CLIENT)
+        self._reader = ReplyReader()
         host = self._url.hostname or ""
         # Without a free descriptor, this raises the true cause. The resolver might report an unknown name instead.
         socket.socket().close()
@@ -80,39 +67,37 @@ class Connection:
             self._socket = secure = tls.wrap_socket(self._socket, server_hostname=host, do_handshake_on_connect=False)
             await self._retry(waiter, secure.do_handshake, False, monotonic() + seconds)
 
-    def begin(self, method: str, target: str, body: bytes | None) -> None:
-        """Prepares a request, which `advance` sends."""
-        length = None if body is None else len(body)
-        kind = [] if body is None else [("Content-Type", "application/json"), ("Content-Length", str(length))]
-        headers = self._checked_headers.get(length) or [*self._headers, *kind]
-        request = h11.Request(method=method, target=self._url.path + target, headers=headers)
-        if len(self._checked_headers) >= MAX_CHECKED_HEADERS:
-            self._checked_headers.clear()
-        self._checked_headers[length] = request.headers
-        head = self._http.send(request)
-        content = self._http.send(h11.Data(body)) if body else b""
-        self._http.send(h11.EndOfMessage())
-        self._unsent = memoryview(head + content)
+    def begin(self, method: str, target: str, body: bytes | None, extra_headers: str) -> None:
+        """Prepares a request, which `advance` sends. The target must be escaped, and each header must end its line."""
+        self._reader.is_idle = False
+        head = f"{method} {self._url.path}{target} HTTP/1.1\r\n{self._headers}{extra_headers}"
+        if body is None:
+            self._unsent = f"{head}\r\n".encode()
+        else:
+            self._unsent = (
+                f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+            )
 
     async def advance(self, waiter: Waiter, until: float) -> Reply | None:
         """Sends and receives. Returns None if the time has come first, and can then be called again."""
         try:
             while self._unsent:
-                sent = await self._retry(waiter, functools.partial(self._socket.send, self._unsent), True, until)
-                self._unsent = self._unsent[sent:]
-            while (reply := self._parse()) is None:
-                data = await self._retry(waiter, functools.partial(self._socket.recv, 65536), False, until)
-                if not data and not self._received:
-                    raise ConnectionError(errno.ECONNRESET, "the connection closed")
-                self._http.receive_data(data)
+                sent = await self._retry(waiter, self._send, True, until)
+                self._unsent = memoryview(self._unsent)[sent:] if sent < len(self._unsent) else b""
+                if not self._unsent:
+                    # The reply cannot be there yet, so a read before this wait would be a wasted system call.
+                    await waiter.ready(self._socket, False, max(0, until - monotonic()))
+            while (reply := self._reader.feed(await self._retry(waiter, self._receive, False, until))) is None:
+                pass
         except SilenceError:
             return None
+        self._used_at = time()
         return reply
 
     def is_reusable(self) -> bool:
         """An idle connection has nothing to read, unless the node has closed it."""
         # The monotonic clock stops while the machine sleeps.
-        if self._http.our_state is not h11.IDLE or not 0 <= time() - self._used_at < MAX_IDLE:
+        if not self._reader.is_idle or not 0 <= time() - self._used_at < MAX_IDLE:
             return False
         try:
             self._socket.recv(1)
@@ -132,17 +117,11 @@ class Connection:
             if not is_network_failure(error):
                 raise
 
-    def _parse(self) -> Reply | None:
-        while (event := self._http.next_event()) is not h11.NEED_DATA:
-            if type(event) is h11.EndOfMessage:
-                (response, *parts), self._received = self._received, []
-                if self._http.their_state is h11.DONE:
-                    self._http.start_next_cycle()
-                self._used_at = time()
-                return Reply(response.status_code, dict(response.headers), b"".join(part.data for part in parts))
-            if type(event) is not h11.InformationalResponse:
-                self._received.append(event)
-        return None
+    def _send(self) -> int:
+        return self._socket.send(self._unsent)
+
+    def _receive(self) -> bytes:
+        return self._socket.recv(65536)
 
     async def _connect(self, waiter: Waiter, address: Any, seconds: float) -> None:
         self._socket.setblocking(False)
@@ -165,7 +144,7 @@ class Connection:
         while True:
             try:
                 return operation()
-            except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
+            except _NOT_READY as error:
                 must_write = is_writing if isinstance(error, BlockingIOError) else type(error) is ssl.SSLWantWriteError
             if is_over:
                 raise SilenceError("no reply in time")

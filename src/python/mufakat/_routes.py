@@ -5,12 +5,14 @@ from typing import Any, Literal, NamedTuple
 from urllib.parse import quote
 
 from . import _limits as limits
-from ._connection import Reply
 from ._errors import MufakatError, bad_request, in_client_terms, is_from_signal, new_error
+from ._replies import Reply
 from ._serializer import PLAIN, Serializer
 from ._values import text, to_json
 
 Fields = dict[str, Any]
+
+_is_plain = re.compile(r"[A-Za-z0-9_.~-]*").fullmatch
 
 Repetition = Literal["read", "deduplicated", "harmless", "unsafe"]
 """What a second attempt does if the first one took effect. A `deduplicated` request gets a request id."""
@@ -29,6 +31,11 @@ class Route(NamedTuple):
     """The field whose bytes are the whole body."""
     item: str = ""
     """The field that replaces the second braces in the path."""
+    headers: str = ""
+
+
+MINIMAL = "Prefer: return=minimal\r\n"
+"""Declines the copies of a value that a reply has only for the original system's clients. Older nodes ignore it."""
 
 
 def _job_route(name: str, method: str, path: str, repetition: Repetition = "deduplicated", item: str = "id") -> Route:
@@ -54,13 +61,13 @@ ACQUIRE_PERMITS = Route("semaphores.acquire", "POST", "/semaphore/{}", "harmless
 RELEASE_PERMITS = Route("semaphores.release", "DELETE", "/semaphore/{}", "harmless", "semaphore")
 CHECK_FENCE = Route("fences.check", "POST", "/fence/{}", "harmless", "resource")
 PUBLISH = Route("queues.publish", "POST", "/queue/{}", "deduplicated", "queue", body="data")
-SUBSCRIBE = Route("queues.subscribe", "POST", "/queue/{}/subscribe", "unsafe", "queue", "wait")
+SUBSCRIBE = Route("queues.subscribe", "POST", "/queue/{}/subscribe", "unsafe", "queue", "wait", headers=MINIMAL)
 RESUME = SUBSCRIBE._replace(repetition="harmless")
 ACK = Route("queues.ack", "POST", "/queue/ack", "deduplicated")
 NACK = Route("queues.nack", "POST", "/queue/nack", "deduplicated")
 EXTEND = Route("queues.extend", "POST", "/queue/extend", "deduplicated")
 READ = Route("cache.read", "GET", "/cache/{}", "read", "key")
-WRITE = Route("cache.write", "POST", "/cache/{}", "unsafe", "key")
+WRITE = Route("cache.write", "POST", "/cache/{}", "unsafe", "key", headers=MINIMAL)
 DELETE = Route("cache.delete", "DELETE", "/cache/{}", "unsafe", "key")
 # The steps of a namespace may be repeated: see docs/reference/own-client.md.
 WRITE_STEP = WRITE._replace(repetition="harmless")
@@ -122,8 +129,8 @@ STORE_STATS = _store_route("stats", "GET", "/stats", "read")
 DROP_STORE = _store_route("drop", "DELETE", "")
 
 
-def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) -> tuple[str, str, bytes | None]:
-    """Returns the method, the target and the body."""
+def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) -> tuple[str, str, bytes | None, str]:
+    """Returns the method, the target, the body and the route's headers."""
     fields = {name: value for name, value in given.items() if value is not None or name == "data"}
     segments = [_to_segment(name, fields.pop(name)) for name in (route.subject, route.item) if name]
     target = route.path.format(*segments) if segments else route.path
@@ -131,12 +138,14 @@ def format_request(route: Route, given: Fields, serializer: Serializer = PLAIN) 
     if body is None and route.method not in ("GET", "DELETE"):
         body = serializer.write(fields)
     elif fields:
-        target += "?" + "&".join([f"{name}={_to_parameter(name, value)}" for name, value in fields.items()])
+        target += "?" + "&".join(
+            [f"{_escape(str(name))}={_to_parameter(name, value)}" for name, value in fields.items()]
+        )
     # A node may close the connection instead of reading such a body, which would leave the outcome unknown.
     if body is not None and len(body) > limits.MAX_BODY_BYTES:
         message = f"The body is too large: the limit is {limits.MAX_BODY_BYTES} bytes."
         raise MufakatError("too_large", message, details={"max_bytes": limits.MAX_BODY_BYTES})
-    return route.method, target, body
+    return route.method, target, body, route.headers
 
 
 def read_reply(url: str, reply: Reply, serializer: Serializer = PLAIN) -> Fields:
@@ -188,10 +197,15 @@ def check_name(field: str, name: str, max_bytes: int = limits.MAX_NAME_BYTES) ->
 
 def _to_segment(field: str, name: str) -> str:
     max_bytes = limits.MAX_JOB_ID_BYTES if field == "id" else limits.MAX_NAME_BYTES
-    return quote(check_name(field, name, max_bytes), safe="")
+    return _escape(check_name(field, name, max_bytes))
 
 
 def _to_parameter(name: str, value: object) -> str:
     # Nodes refuse the exponent that JSON would give a very short time.
     value = round(value, 3) if isinstance(value, float) else value
-    return quote(text(name, value) if isinstance(value, str) else to_json(value), safe="")
+    return _escape(text(name, value) if isinstance(value, str) else to_json(value).decode())
+
+
+def _escape(part: str) -> str:
+    """Most names need no escape, and this check takes a fraction of the time of `quote`."""
+    return part if _is_plain(part) else quote(part, safe="")

@@ -117,19 +117,18 @@ def test_a_loop_that_cannot_watch_sockets_works(run, name):
     assert run(main)
 
 
-def test_a_crowd_of_tasks_shares_few_sockets(run, other, name):
+def test_a_crowd_of_tasks_shares_few_sockets(run, name):
     async def main(cluster):
         before = len(os.listdir("/dev/fd"))
-        publishing = asyncio.gather(*map(cluster.queue(name).publish, range(1_000)))
+        reading = asyncio.gather(*(cluster.cache().get(name, "missed") for _ in range(1_000)))
         most = 0
-        while not publishing.done():
+        while not reading.done():
             most = max(most, len(os.listdir("/dev/fd")) - before)
             await asyncio.sleep(0.01)
-        await publishing
+        await reading
         return most
 
     assert run(main, timeout=120) < 200
-    assert stats(other, name)["published"] == 1_000
 
 
 def test_more_waiters_than_turns_do_not_block_the_release(run, name):
@@ -214,7 +213,7 @@ def test_a_late_cancellation_of_a_handler_s_task_leaves_the_worker_working(run, 
 def test_stuck_requests_do_not_delay_a_cache_that_fails_open(run, relay, name):
     async def main(cluster):
         relay.flowing.clear()
-        stuck = [asyncio.create_task(cluster.queue(name).publish(number)) for number in range(64)]
+        stuck = [asyncio.create_task(cluster.queue(f"{name}-{n}").publish(n)) for n in range(64)]
         await asyncio.sleep(0)
         assert await cluster.cache(fail_open=True).get(name, "missed") == "missed"
         assert not any(task.done() for task in stuck)

@@ -192,7 +192,7 @@ def test_stuck_publishes_do_not_hold_up_other_kinds_of_calls(run, name, monkeypa
         return await attempt(caller, waiter, call, *rest)
 
     async def main(cluster):
-        stuck = asyncio.gather(*(cluster.queue(name).publish(1) for _ in range(140)), return_exceptions=True)
+        stuck = asyncio.gather(*(cluster.queue(f"{name}-{n}").publish(1) for n in range(140)), return_exceptions=True)
         await asyncio.sleep(0)
         assert await cluster.cache().delete(name) is False
         await cluster.cache_namespace(name).invalidate("x")

@@ -53,7 +53,7 @@ from ._ledger import Confirmation, Identity, Receipt
 from ._listener import Event, Gap
 from ._locks import Leader
 from ._once import current_period
-from ._queue import Published
+from ._queue import NewMessage, Published
 from ._rate_limit import RateDecision
 from ._store import UNCHANGED, Entry, StoreStats
 from ._store_listener import Change
@@ -101,6 +101,7 @@ __all__ = [
     "MufakatError",
     "NewEvent",
     "NewJob",
+    "NewMessage",
     "OutOfRangeError",
     "Position",
     "Published",

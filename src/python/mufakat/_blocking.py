@@ -34,7 +34,7 @@ from ._listener import Event, OnGap
 from ._locks import Held, Leader, OnLost
 from ._namespace import DAY, Tags
 from ._once import Once
-from ._queue import Published
+from ._queue import NewMessage, Published
 from ._rate_limit import RateDecision
 from ._serializer import Dumps, Loads
 from ._settings import Settings
@@ -226,6 +226,13 @@ class Queue(_Facade[aio.Queue]):
         return run(
             self._twin.publish(data, delay=delay, priority=priority, group=group, dedupe_id=dedupe_id, expires=expires)
         )
+
+    def publish_batch(self, messages: Iterable[NewMessage]) -> list[Published]:
+        """Stores messages in order, in atomic parts of up to 1,000 and about 1 MB. Each has the arguments of `publish`.
+
+        After a failure, `details["published"]` lists the stored ones, and the next `details["uncertain"]` may be too.
+        """
+        return run(self._twin.publish_batch(messages))
 
     def worker(
         self,

@@ -9,10 +9,11 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from . import _limits as limits
+from ._batches import Batches, Part
 from ._clock import monotonic, time
 from ._connection import Connection, SilenceError, is_network_failure
 from ._descriptors import is_shortage
-from ._errors import MufakatError, closed_error, connection_error, copy_error, warn_once
+from ._errors import MufakatError, closed_error, connection_error, copy_error, crowded_error, warn_once
 from ._flights import Flights
 from ._lines import Lines
 from ._nodes import Node, Nodes
@@ -83,6 +84,10 @@ class Call:
     """Gets the result in the background, if the call is cancelled while its reply is on the way."""
     serializer: Serializer = PLAIN
     """The client's, if the fields or the result hold the application's data."""
+    part: Part | None = None
+    """Lets the call share a request with concurrent calls."""
+    is_merged: bool = False
+    """It carries several calls."""
 
 
 class Caller:
@@ -100,6 +105,7 @@ class Caller:
         """The work that `close` waits for."""
         self.lines = PerLoop(Lines)
         self.flights = PerLoop(functools.partial(Flights, settings.serializer, self.closing))
+        self._batches = PerLoop(Batches)
         self._clean_ups = (Threads(8), Threads(2))
         self._ids = _RequestIds()
 
@@ -111,6 +117,9 @@ class Caller:
         try:
             if call.lane is None or waiter is BACKGROUND:
                 return await self._send(waiter, call)
+            if call.part is not None:
+                batches, timeout = self._batches.get(waiter), call.timeout or self.timeout
+                return await batches.send(waiter, call, call.part, self._send_in_turn, timeout)
             return await self._send_in_turn(waiter, call)
         except MufakatError as error:
             subject = call.fields.get(route.subject)
@@ -183,7 +192,7 @@ class Caller:
                 lane = SERVICES.get(call.route.name.partition(".")[0], lane)
             # The time for a turn does not shorten the timeout, because it says nothing about the nodes.
             if not await lines.enter(waiter, lane, budget.calls, place, self.timeout):
-                raise MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
+                raise crowded_error()
             began = monotonic()
             # A line of any length is healthy while the cluster answers. A miss or a held lock is an answer too.
             try:
@@ -234,6 +243,9 @@ class Caller:
                 retries.record(error, node, monotonic() - began)
                 # A listener must learn that the node has no room for it. The last retry would succeed, without a wait.
                 if followed is not None and call.wait > 0 and error.code == "limit" and retries.count >= MAX_REFUSALS:
+                    raise
+                # A batch may never fit within a limit that each of its calls does.
+                if call.is_merged and error.code == "limit" and retries.failure().outcome == "definite":
                     raise
             if lacks_socket and call.wait > 0 and not call.socket_wait:
                 # A poll can share the connection that is kept for renewals.

@@ -1,16 +1,21 @@
 """A message that a worker holds, from its arrival until the cluster confirms its ack or nack."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from . import _limits as limits
 from ._attempt import Attempt, Ending, Handler
+from ._batches import BatchRoute, Part
+from ._caller import Call
 from ._errors import MufakatError, bad_request
 from ._leases import Keeper, now
-from ._routes import ACK, EXTEND, NACK, Fields
+from ._routes import ACK, EXTEND, NACK, Fields, Route
 from ._serializer import Serializer
-from ._values import Duration, seconds
+from ._values import Duration, seconds, to_json
 from ._waiting import Waiter
+
+SUCCESSES = ("acknowledged", "returned", "dead_lettered", "extended")
 
 
 class DeadLetterError(Exception):
@@ -38,6 +43,13 @@ class Delivery(Attempt):
         self.uncommitted: set[object] = set()
         """The transactions with this message's ack and other operations, until their `commit` has ended."""
         self._serializer = serializer
+
+    def request(self, route: Route, fields: Fields, on_send: Callable[[], None] | None = None) -> Call:
+        """The routes for acks, nacks and extensions also take a list of tokens."""
+        call = super().request(route, fields, on_send)
+        shared = tuple([field for field in fields.items() if field[0] != "ack_token"])
+        call.part = Part(BatchRoute(route, "ack_tokens", _split_results), shared, to_json(self.token))
+        return call
 
     async def renew(self, waiter: Waiter) -> None:
         # A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.
@@ -112,6 +124,10 @@ def describe_failure(error: BaseException) -> Fields:
         if isinstance(delay, int | float):
             fields["delay"] = min(delay, limits.MAX_DELAY_MS / 1000)
     return fields
+
+
+def _split_results(reply: Fields) -> list[Fields | None]:
+    return [{"status": result} if result in SUCCESSES else None for result in reply["results"]]
 
 
 def _to_seconds(given: object) -> object:

@@ -144,5 +144,9 @@ def closed_error(outcome: Outcome = "definite") -> MufakatError:
     return MufakatError("closed", "The client has been closed.", outcome=outcome)
 
 
+def crowded_error() -> MufakatError:
+    return MufakatError("no_connection", "Too many earlier calls are still under way.", retryable=True)
+
+
 def connection_error(url: str, why: object, outcome: Outcome) -> MufakatError:
     return MufakatError("no_connection", f"{url} does not answer: {why}.", url=url, outcome=outcome, retryable=True)

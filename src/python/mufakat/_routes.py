@@ -61,6 +61,7 @@ ACQUIRE_PERMITS = Route("semaphores.acquire", "POST", "/semaphore/{}", "harmless
 RELEASE_PERMITS = Route("semaphores.release", "DELETE", "/semaphore/{}", "harmless", "semaphore")
 CHECK_FENCE = Route("fences.check", "POST", "/fence/{}", "harmless", "resource")
 PUBLISH = Route("queues.publish", "POST", "/queue/{}", "deduplicated", "queue", body="data")
+PUBLISH_BATCH = Route("queues.publishBatch", "POST", "/queue/{}/batch", "deduplicated", "queue")
 SUBSCRIBE = Route("queues.subscribe", "POST", "/queue/{}/subscribe", "unsafe", "queue", "wait", headers=MINIMAL)
 RESUME = SUBSCRIBE._replace(repetition="harmless")
 ACK = Route("queues.ack", "POST", "/queue/ack", "deduplicated")

@@ -6,6 +6,7 @@ from typing import Any, TypedDict
 
 from . import _limits as limits
 from . import _routes as routes
+from ._batches import BatchRoute, Part, to_item
 from ._caller import Call
 from ._client import Client
 from ._errors import MufakatError, bad_request
@@ -80,8 +81,11 @@ class Topic:
 
     async def publish(self, data: Any, *, key: Name | None = None, dedupe_id: Name | None = None) -> Position:
         """Stores an event once, however often the client has to retry, and returns its position."""
-        fields = {"data": self._client.serializer.dump(data), **event_fields(key, dedupe_id)}
-        reply = await self._call(routes.PUBLISH_EVENT, fields)
+        written, options = self._client.serializer.dump(data), event_fields(key, dedupe_id)
+        # All events of a topic have one order, so they are one group.
+        part = Part(_EVENTS, (("topic", self._name),), to_item(written, options), group="")
+        fields = {"topic": self._name, "data": written, **options}
+        reply = await self._client.call(Call(routes.PUBLISH_EVENT, fields, part=part))
         return _to_position(reply["position"], reply.get("duplicate", False))
 
     async def publish_batch(self, events: Iterable[NewEvent]) -> list[Position]:
@@ -90,8 +94,7 @@ class Topic:
         if not batch:
             return []
         reply = await self._call(routes.PUBLISH_EVENTS, {"events": batch})
-        duplicates = set(reply.get("duplicates", ()))
-        return [_to_position(position, index in duplicates) for index, position in enumerate(reply["positions"])]
+        return [_to_position(each["position"], each["duplicate"]) for each in _split_positions(reply)]
 
     def listen(
         self, *, after: int | str | None = None, keys: Keys | None = None, on_gap: OnGap | None = None
@@ -174,6 +177,14 @@ class Topic:
 def event_fields(key: Name | None, dedupe_id: Name | None) -> Fields:
     given = {"key": key, "dedupe_id": dedupe_id}
     return {name: text(name, value) for name, value in given.items() if value is not None}
+
+
+def _split_positions(reply: Fields) -> list[Fields]:
+    duplicates = set(reply.get("duplicates", ()))
+    return [{"position": position, "duplicate": at in duplicates} for at, position in enumerate(reply["positions"])]
+
+
+_EVENTS = BatchRoute(routes.PUBLISH_EVENTS, "events", _split_positions)
 
 
 def _to_position(number: int, duplicate: bool) -> Position:

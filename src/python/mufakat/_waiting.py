@@ -59,6 +59,9 @@ class Waiter:
             gate.acquire(timeout=max(0, min(seconds, threading.TIMEOUT_MAX)))
         return signal.is_set
 
+    async def pass_turn(self) -> None:
+        """Lets the event loop run its other ready tasks. Threads take no turns."""
+
     async def resolve(self, host: str, port: int) -> list[Any]:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
@@ -138,6 +141,9 @@ class AsyncioWaiter(Waiter):
         with signal.calling(wake):
             await _until(woken, seconds)
         return signal.is_set
+
+    async def pass_turn(self) -> None:
+        await asyncio.sleep(0)
 
     async def resolve(self, host: str, port: int) -> list[Any]:
         try:

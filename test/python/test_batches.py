@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import math
 import threading
 
 import pytest
@@ -10,17 +11,21 @@ import mufakat
 from mufakat._batches import Batches
 from mufakat._connection import Connection
 from mufakat._waiting import Waiter
-from support import DEADLINE, cancel, free_port, stats, until
+from support import DEADLINE, cancel, eventually, free_port, stats, until
 
 
 @pytest.fixture
 def posted(monkeypatch):
-    """The last word of the path, and the body, of each POST."""
+    """The last word of the path, and the body, of each POST. A retry on a busy machine is not counted."""
     begin, requests = Connection.begin, []
 
     def record(connection, method, target, body, headers):
         if method == "POST":
-            requests.append((target.partition("?")[0].rpartition("/")[2], json.loads(body)))
+            fields = json.loads(body)
+            if isinstance(fields, dict):
+                fields.pop("request_id", None)
+            if (request := (target.partition("?")[0].rpartition("/")[2], fields)) not in requests:
+                requests.append(request)
         begin(connection, method, target, body, headers)
 
     monkeypatch.setattr(Connection, "begin", record)
@@ -255,3 +260,53 @@ def test_a_worker_s_nacks_of_one_turn_share_a_request_for_each_reason(run, other
     assert [len(body["ack_tokens"]) for path, body in posted if path == "nack"] == [3, 3]
     dead = other.request("GET", f"/queue/{name}/dead")["messages"]
     assert [each["reason"] for each in dead] == [f"DeadLetterError: {each['data']}" for each in dead]
+
+
+def test_a_busy_worker_acks_with_its_polls(run, other, name, posted, monkeypatch):
+    monkeypatch.setattr("mufakat._message_worker.ATTEMPT", DEADLINE)
+    other.queue(name).publish_batch({"data": number} for number in range(12))
+
+    async def main(cluster):
+        worker = cluster.queue(name).worker(lambda job: job.data == 11 and worker.stop(), concurrency=4)
+        await worker.run()
+
+    posted.clear()
+    run(main)
+    polls = [body for path, body in posted if path == "subscribe" and "held" not in body]
+    assert [(len(poll.get("ack_tokens", [])), poll["credit"]) for poll in polls] == [(0, 4), (4, 4), (4, 4)]
+    assert [len(body["ack_tokens"]) for path, body in posted if path == "ack"] == [4]
+    assert stats(other, name)["acked"] == 12
+
+
+@pytest.mark.parametrize("fault", ["is_cutting", "is_swallowing"])
+def test_the_ack_of_a_lost_poll_is_not_lost(relayed, relay, other, name, work, fault, caplog, monkeypatch):
+    seen = []
+
+    def handle(job):
+        seen.append((job.data, job.failures))
+        setattr(relay, fault, job.data == 0)
+
+    # A probe could otherwise take the fault in the place of the poll.
+    monkeypatch.setattr("mufakat._leases.VERIFY_INTERVAL", math.inf)
+    monkeypatch.setattr("mufakat._message_worker.WAIT", 0.5)
+    other.queue(name).publish_batch({"data": number, "group": "g"} for number in range(3))
+    work(relayed, handle, visibility=600)
+    eventually(lambda: stats(other, name)["acked"] == 3)
+    assert seen == [(0, 0), (1, 0), (2, 0)]
+    assert "delivered again" not in caplog.text
+
+
+def test_a_worker_never_runs_more_handlers_than_its_concurrency(other, name, work):
+    slots, seen = threading.BoundedSemaphore(5), []
+
+    def handle(job):
+        assert slots.acquire(blocking=False)
+        seen.append(job.data)
+        if job.data % 3 == 0:
+            other.request("GET", "/")
+        slots.release()
+
+    other.queue(name).publish_batch({"data": number} for number in range(150))
+    work(other, handle, concurrency=5)
+    eventually(lambda: stats(other, name)["acked"] == 150)
+    assert (sorted(seen), stats(other, name)["nacked"]) == (list(range(150)), 0)

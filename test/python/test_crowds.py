@@ -442,6 +442,9 @@ def test_the_stuck_acks_of_one_queue_do_not_delay_those_of_another(run, other, n
             may_end.set()
             await cancel(running)
 
+    # Each ack takes a request of its own.
+    monkeypatch.delattr("mufakat._message_worker.MessageWorker._settle")
+    monkeypatch.setattr("mufakat._batches.fits", lambda *_: False)
     monkeypatch.setattr(Caller, "_send", stall)
     monkeypatch.setattr("mufakat._nodes.read_budget", lambda: read_budget()._replace(calls=2))
     run(main)

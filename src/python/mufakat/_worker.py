@@ -287,14 +287,21 @@ class Worker:
                     ending = replacement
                     continue
                 if self._stopping.is_set or not (error.retryable or error.code in MAY_PASS):
-                    # Before the deadline, only an earlier copy of this request can have ended the attempt.
-                    if not attempt.is_acked and (error.code not in GONE or attempt.remaining() <= 0):
-                        log.warning("%s may be delivered again: %s", attempt.title, error)
+                    warn_of_redelivery(attempt, error)
                     break
                 await waiter.wait(self._stopping, back_off(failures))
+        self._forget(attempt)
+
+    def _forget(self, attempt: Attempt) -> None:
         self._keeper.remove(attempt)
         self._held.discard(attempt)
         self._changed.set()
+
+
+def warn_of_redelivery(attempt: Attempt, error: MufakatError) -> None:
+    # Before the deadline, only an earlier copy of the request can have ended the attempt.
+    if not attempt.is_acked and (error.code not in GONE or attempt.remaining() <= 0):
+        log.warning("%s may be delivered again: %s", attempt.title, error)
 
 
 def back_off(failures: int) -> float:

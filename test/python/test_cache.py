@@ -4,6 +4,7 @@ import threading
 import pytest
 
 from mufakat import LockHeldError, MufakatError
+from mufakat._cache import Store
 from mufakat._errors import warn_once
 from support import DEADLINE, eventually
 
@@ -149,3 +150,29 @@ def test_a_loader_s_own_outage_does_not_run_it_again(cluster, name):
     with pytest.raises(MufakatError):
         cluster.cache_namespace(name, fail_open=True).get_or_load("a", load)
     assert runs == [1]
+
+
+def test_a_hit_whose_tags_are_known_takes_one_request(other, name, monkeypatch):
+    pages, call, routes = other.cache_namespace(name), Store.call, []
+    pages.get_or_load("a", lambda: 1, tags=["x", "y"])
+    monkeypatch.setattr(Store, "call", lambda *given: routes.append(given[1]) or call(*given))
+
+    def count_requests(read):
+        routes.clear()
+        assert read() == 1
+        return len(routes)
+
+    assert count_requests(lambda: pages.get_or_load("a", pytest.fail, tags=["y", "x"])) == 1
+    assert [count_requests(lambda: pages.get("a")) for _ in range(2)] == [2, 1]
+
+
+def test_only_the_present_tags_of_an_entry_decide(other, name):
+    pages = other.cache_namespace(name)
+    pages.set("a", 1, tags="old")
+    assert pages.get("a") == 1
+    pages.set("a", 2, tags="new")
+    pages.invalidate("old")
+    assert pages.get("a") == 2
+    pages.set("a", 3, tags=["new", "newer"])
+    pages.invalidate("newer")
+    assert pages.get("a") is None

@@ -19,6 +19,9 @@ Tags = Name | Iterable[Name]
 DAY = 86_400
 MAX_OUTDATED = 3
 """After this many loads of others that were outdated on arrival, a call runs its own loader."""
+MAX_HINTS = 1_000
+"""The keys whose tags a namespace remembers, so that it can read their stamps together with the entry."""
+MAX_HINT_CHARACTERS = 1_000
 
 
 class CacheNamespace:
@@ -35,11 +38,12 @@ class CacheNamespace:
         self._store = Store(client, fail_open)
         self._stamps = Stamps(self._store, name)
         self._changes = Stamps(Store(client, fail_open=False), name)
+        self._hints: dict[str, list[str]] = {}
 
     async def get(self, key: Name, default: Any = None) -> Any:
         try:
-            entry = _to_entry(await self._store.read(self._key(key)))
-            return self._serializer.to_value(entry["value"]) if entry and await self._is_current(entry, []) else default
+            cell, is_current = await self._read(self._key(key), [])
+            return self._serializer.to_value(cell.data["value"]) if cell and is_current else default
         except MufakatError as error:
             self._store.survive(error)
             return default
@@ -98,6 +102,22 @@ class CacheNamespace:
     def _key(self, key: Name) -> str:
         return self._stamps.key("key", text("The key", key))
 
+    async def _read(self, key: str, more: list[str]) -> tuple[Cell | None, bool]:
+        """Returns the key's value, and whether it is an entry that counts. A hit with known tags takes one request."""
+        known = dict.fromkeys([*self._hints.get(key, ()), *more])
+        cell, standing = await self._stamps.read_with(key, known)
+        if (entry := _to_entry(cell)) is None:
+            return cell, False
+        tags = entry["tags"]
+        if all(tag in known for tag in tags) and standing.admits(Mark(entry["generation"], entry["since"])):
+            return cell, True
+        self._hints.pop(key, None)
+        if not set(tags) <= set(more) and len(str(tags)) <= MAX_HINT_CHARACTERS:
+            if len(self._hints) >= MAX_HINTS:
+                self._hints.clear()
+            self._hints[key] = tags
+        return cell, await self._is_current(entry, more)
+
     async def _is_current(self, entry: Fields, more: list[str]) -> bool:
         """The call's own tags count too, because the entry may come from an older version of the application."""
         standing = await self._stamps.read(dict.fromkeys([*entry["tags"], *more]))
@@ -109,10 +129,12 @@ class CacheNamespace:
         asked = VOID_MARK
         for attempt in range(MAX_OUTDATED + 1):
             try:
-                cell = waited_for or await self._store.read(key)
+                cell, is_current = (waited_for, False) if waited_for else await self._read(key, load.tags)
                 if entry := _to_entry(cell):
                     is_new = asked != VOID_MARK and entry["generation"] == asked.generation
-                    if (is_new and entry["since"] >= asked.since) or await self._is_current(entry, load.tags):
+                    if is_current or (is_new and entry["since"] >= asked.since):
+                        return entry
+                    if waited_for and await self._is_current(entry, load.tags):
                         return entry
                     load.expected = entry["tags"]
                 if attempt == MAX_OUTDATED:

@@ -57,6 +57,14 @@ class Stamps:
     async def read(self, tags: Iterable[str]) -> Standing:
         return _to_standing(await self._read([self.generation, *(self.key("tag", tag) for tag in tags)]))
 
+    async def read_with(self, key: str, tags: Iterable[str]) -> tuple[Cell | None, Standing]:
+        """Reads an entry in the same request. The stamps may be older than the entry, so they cannot prove it invalid.
+
+        They do prove it valid, because they show every invalidation that had returned before this call (rule C10).
+        """
+        cell, *rest = await self._read([key, self.generation, *(self.key("tag", tag) for tag in tags)])
+        return cell, _to_standing(rest)
+
     async def mark(self, tags: Iterable[str], entry_ttl: float | None = None) -> Mark:
         """Stamps the tags before it reads the clock. Otherwise a new stamp could be later than the mark."""
         generation = (await self.stamp(tags, entry_ttl)).generation

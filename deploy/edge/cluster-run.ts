@@ -7,7 +7,8 @@ import { limits } from "../../src/core/kernel/limits.ts";
 import type { Run } from "../../src/node/server/plumbing/handlers/handler.ts";
 import { forward, type Upstream } from "./forward.ts";
 
-const TRACE_HEADERS = ["traceparent", "tracestate"];
+/** The headers that are forwarded with every request. */
+const COMMON_HEADERS = ["traceparent", "tracestate", "prefer"];
 
 /**
  * Runs operations by forwarding them to a cluster with `fetch`.
@@ -28,7 +29,7 @@ export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>
     const repeatable = typeof operation.retry !== "object";
     // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
     const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
-    const headers = [...copy.headers].filter(([header]) => TRACE_HEADERS.includes(header));
+    const headers = [...copy.headers].filter(([header]) => COMMON_HEADERS.includes(header));
     if (key !== undefined) headers.push(["Idempotency-Key", key]);
     const reply = await forward(upstream, copy, { name, headers, waitMs: waitMsOf(input), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
@@ -45,7 +46,7 @@ function isForwarded(operation: Operation): boolean {
 
 /** The headers that are forwarded with cache requests. */
 const CACHE_HEADERS = [
-  ...TRACE_HEADERS,
+  ...COMMON_HEADERS,
   "cache-control",
   "content-type",
   "if-match",

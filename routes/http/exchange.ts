@@ -1,6 +1,6 @@
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError, throwIfRefused } from "../../src/api/errors.ts";
-import { printJson } from "../../src/api/json-text.ts";
+import { JsonText, printJson } from "../../src/api/json-text.ts";
 import { minimal, type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/core/kernel/assert.ts";
 import { type CancelSignal, Interrupt, type Sender } from "../../src/core/kernel/interrupt.ts";
@@ -254,7 +254,9 @@ export class HttpExchange implements Exchange<Response> {
   succeed(output: unknown): Response {
     const { operation, isPublic, print, init } = this.endpoint;
     const { echo } = operation;
-    const shown = echo !== undefined && prefersMinimal(this.request) ? minimal(output, echo) : output;
+    // The gateway's output is a node's printed reply, and that node has seen the header.
+    const omitsEcho = echo !== undefined && !(output instanceof JsonText) && prefersMinimal(this.request);
+    const shown = omitsEcho ? minimal(output, echo) : output;
     const response = output instanceof Response ? output : new Response(print(shown), init);
     return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
   }

@@ -26,6 +26,15 @@ export async function expectGatewayWorks(ask: Ask, name: string): Promise<void> 
   const [received, message] = await send(ask, "GET", `/queue/${name}?wait=10`);
   expect([received, message]).toEqual([200, expect.stringContaining(data)]);
 
+  const minimal = { authorization: `Bearer ${token}`, prefer: "return=minimal", "content-type": "application/json" };
+  await send(ask, "POST", `/queue/${name}`, '"short"');
+  const short = await (await ask(`/queue/${name}?wait=10`, { headers: minimal })).json();
+  expect(short).toMatchObject({ data: "short", ack_token: expect.any(String) });
+  expect(short).not.toHaveProperty("message");
+  const written = await ask(`/cache/${name}`, { method: "POST", headers: minimal, body: '{"data":1}' });
+  expect(written.status).toBe(200);
+  expect(await written.json()).not.toHaveProperty("new_data");
+
   expect((await send(ask, "PUT", `/cache/${name}`, "as it is"))[0]).toBe(200);
   expect(await send(ask, "GET", `/cache/${name}`)).toEqual([200, "as it is"]);
   // The gateway must forward these headers so that the node can refuse partial and compressed values.

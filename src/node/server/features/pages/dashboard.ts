@@ -13,6 +13,9 @@ export interface DashboardPage {
 }
 
 const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" fill="#5b5bd6"><circle cx="12" cy="6" r="5"/><circle cx="5" cy="18" r="5"/><circle cx="19" cy="18" r="5"/></svg>`;
+// A built release embeds the page through a macro, which from source would block the event loop. It is loaded at once,
+// because an update of the npm package removes this version's files while the node still runs.
+const embedded = typeof MUFAKAT_COMMIT === "string" ? import("./embedded.ts") : undefined;
 let page: Promise<DashboardPage> | undefined;
 
 /** Built on first use. */
@@ -24,11 +27,7 @@ export function dashboardPage(): Promise<DashboardPage> {
 }
 
 async function buildPage(): Promise<DashboardPage> {
-  // A built release embeds the page through a macro. When running from source, bundle it here instead, because the
-  // macro would block the event loop.
-  const { script, style } = await (typeof MUFAKAT_COMMIT === "string"
-    ? (await import("./embedded.ts")).embeddedPage
-    : (await import("./bundle.ts")).bundlePage());
+  const { script, style } = await ((await embedded)?.embeddedPage ?? (await import("./bundle.ts")).bundlePage());
   assert(!/<\/(script|style)|<!--/i.test(script + style), "inline code must not end its element");
   const html = `<!doctype html>
 <html lang="en">

@@ -83,9 +83,9 @@ test("--ndjson stores each line once and in order, although the leader dies befo
     LOADS.map(async (words) => {
       let run = await load(words, url);
       // On a slow machine the election can outlast the retries.
-      for (let resume: string[] = []; run.code === exitCode.unavailable; run = await load(words, url, ...resume)) {
+      while (run.code === exitCode.unavailable) {
         const point = resumePoint(run);
-        if (point !== undefined) resume = ["--resume", point];
+        run = await load(words, url, ...(point === undefined ? [] : ["--resume", point]));
       }
       expect(run).toMatchObject({ code: 0, stderr: "" });
     }),

@@ -11,15 +11,11 @@ export interface CliRun {
 
 /** Signals that a test sends itself. */
 export class TestSignals implements StopSignals {
-  private listener: ((signal: StopSignal) => void) | undefined;
-  private names: readonly StopSignal[] = [];
+  private readonly listeners = new Map<(signal: StopSignal) => void, readonly StopSignal[]>();
 
   subscribe(listener: (signal: StopSignal) => void, names: readonly StopSignal[] = ["SIGINT", "SIGTERM"]): () => void {
-    this.listener = listener;
-    this.names = names;
-    return () => {
-      this.listener = undefined;
-    };
+    this.listeners.set(listener, names);
+    return () => void this.listeners.delete(listener);
   }
 
   onHangup(): () => void {
@@ -27,11 +23,11 @@ export class TestSignals implements StopSignals {
   }
 
   get subscribed(): boolean {
-    return this.listener !== undefined;
+    return this.listeners.size > 0;
   }
 
   send(signal: StopSignal): void {
-    if (this.names.includes(signal)) this.listener?.(signal);
+    for (const [listener, names] of new Map(this.listeners)) if (names.includes(signal)) listener(signal);
   }
 }
 

@@ -192,6 +192,21 @@ describe("queue publish --ndjson", () => {
     expect(await bodies("x")).toEqual(["1", "2", "3"]);
   });
 
+  test.each(["GET", "POST"])("repeats --resume if a failed %s lets the load make no progress", async (method) => {
+    node.intercept = (request) => (request.method === method ? refusal("unauthorized") : undefined);
+    const { stderr } = await publish("1\n2\n", "--resume", "2", "--json");
+    expect(JSON.parse(stderr).error.details).toMatchObject({ published: 0, resume: "2" });
+  });
+
+  test("outlasts one signal while its last batch is under way", async () => {
+    const signals = new TestSignals();
+    let wasSubscribed = false;
+    node.intercept = (request) => void (request.method === "POST" && (wasSubscribed = signals.subscribed));
+    await run(["publish", "x", "--ndjson"], { ...input("1\n"), signals });
+    expect(wasSubscribed).toBe(true);
+    expect(signals.subscribed).toBe(false);
+  });
+
   test("measures each line's request exactly, as the dedupe ids grow longer", async () => {
     const fitting = limits.maxBodyBytes - '{"messages":[{"data":"","dedupe_id":"d-9"}]}'.length;
     const line = `"${"x".repeat(fitting)}"\n`;

@@ -52,9 +52,9 @@ export const addCommand = clientCommand({
     }
     checkResume(context.flags);
     const job = newJob(context.flags);
-    const data = ndjson ? undefined : await readData(context, argument);
-    await checkJobQueueName(context, queue, { expects: "new", create: context.flags.create });
     if (ndjson) return addLines(context, queue, job);
+    const data = await readData(context, argument);
+    await checkJobQueueName(context, queue, { expects: "new", create: context.flags.create });
     const added = await callJobs(context, "jobs.add", { queue, ...job, data });
     context.print(added, plain`${added.id}\n`);
   },
@@ -75,6 +75,7 @@ async function addLines(context: AddContext, queue: string, job: NewJob): Promis
     totalBytes: context.flags.file === undefined ? context.inputBytes : undefined,
     maxItems: limits.maxFlowJobs,
     toItem: (data, line) => ({ ...job, data, id: job.id && `${job.id}-${line}` }),
+    checkName: () => checkJobQueueName(context, queue, { expects: "new", create: context.flags.create }),
     send: async (jobs, options) => void (await context.call("jobs.addBatch", { queue, jobs }, options)),
   });
   const note = job.id === undefined ? "" : ", including any that it already had";

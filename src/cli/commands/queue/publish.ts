@@ -65,7 +65,6 @@ async function publishOne(context: PublishContext, queue: string, message: strin
 
 async function publishLines(context: PublishContext, queue: string) {
   const { dedupeId } = context.flags;
-  await checkQueueName(context, queue, { expects: "new", create: context.flags.create });
   const fields = messageFields(context.flags);
   let duplicates = 0;
   const published = await loadLines(context, {
@@ -74,6 +73,7 @@ async function publishLines(context: PublishContext, queue: string) {
     totalBytes: context.inputBytes,
     maxItems: limits.maxPublishMessages,
     toItem: (data, line) => ({ data, dedupe_id: dedupeId && `${dedupeId}-${line}`, ...fields }),
+    checkName: () => checkQueueName(context, queue, { expects: "new", create: context.flags.create }),
     async send(messages, options) {
       duplicates += (await context.call("queues.publishBatch", { queue, messages }, options)).duplicates.length;
     },

@@ -31,6 +31,8 @@ interface Load<Item> extends ItemOptions<Item> {
   readonly input: AsyncIterable<Uint8Array>;
   /** The size of the input, if it is known. */
   readonly totalBytes: number | undefined;
+  /** Runs before the first batch. Its failure also says how to go on. */
+  checkName?(): Promise<void>;
   send(items: Item[], options: CallOptions): Promise<void>;
 }
 
@@ -63,7 +65,11 @@ export async function loadLines<Item extends { readonly data: RawJson }>(
   const start: ResumePoint = context.flags.resume ?? { firstLine: 1 };
   let point = start;
   let count = 0;
+  let unsubscribe = (): void => {};
   try {
+    await load.checkName?.();
+    // The reader stops listening at the end of the input, but the first signal must also let the last batch finish.
+    unsubscribe = context.signals.subscribe(() => unsubscribe());
     for await (const { items, lastLine, inputBytes } of batchesOf(load.input, context.signals, load, start)) {
       const key = point.key ?? crypto.randomUUID();
       try {
@@ -78,12 +84,13 @@ export async function loadLines<Item extends { readonly data: RawJson }>(
     }
     return count;
   } catch (error) {
-    // Without progress, the way to go on is to run the same command again.
-    if (point === start) throw error;
+    // Only a load that has stored nothing at all may start over.
+    if (point === start && context.flags.resume === undefined) throw error;
     const stored = count === 1 ? `1 ${noun} was` : `${count} ${noun}s were`;
     const progress = { [verb]: count, resume: pointText(point) };
     throw withProgress(error, `${stored} ${verb} before that. ${advice(point)}`, progress);
   } finally {
+    unsubscribe();
     bar.end();
   }
 }

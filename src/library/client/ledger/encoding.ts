@@ -1,10 +1,10 @@
+import { sha256 as digest } from "@noble/hashes/sha2.js";
 import { concatBytes } from "../concat-bytes.ts";
 import { encoder } from "../json.ts";
-import { builtin, isServerRuntime } from "../runtime.ts";
 
 // The ledger's signed encoding (docs/internals/ledger-protocol.md). The client cannot reuse the node's code, which
-// needs synchronous hashes that WebCrypto lacks. Every value is checked as it is encoded, so that no two JSON values
-// give the same bytes.
+// checks signatures synchronously. Every value is checked as it is encoded, so that no two JSON values give the same
+// bytes.
 
 export type Bytes = Uint8Array<ArrayBuffer>;
 /** Raw bytes, or an integer that is written as a varint. */
@@ -47,15 +47,7 @@ export function sized(bytes: Bytes): Bytes {
   return join(bytes.length, bytes);
 }
 
-interface NodeCrypto {
-  readonly hash?: (algorithm: string, data: Bytes, encoding: "buffer") => Bytes;
-}
-/** Loaded on first use, so that other programs do not pay for the module. */
-let nodeCrypto: NodeCrypto | undefined;
-
-/** Prefers `node:crypto`. WebCrypto sends each digest to another thread, which costs many times the hash itself. */
-export async function sha256(...parts: Part[]): Promise<Bytes> {
-  const bytes = join(...parts);
-  nodeCrypto ??= (isServerRuntime ? builtin("node:crypto") : undefined) ?? {};
-  return new Uint8Array(nodeCrypto.hash?.("sha256", bytes, "buffer") ?? (await crypto.subtle.digest("SHA-256", bytes)));
+/** WebCrypto sends each digest to another thread, which costs many times the hash itself. */
+export function sha256(...parts: Part[]): Bytes {
+  return digest(join(...parts));
 }

@@ -1,4 +1,5 @@
-import { resolve } from "node:path";
+import { existsSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { projectRoot } from "../../../test/support/source-files.ts";
 import { type Cell, CELL_NAMES, chosenCells, warmingCells } from "../interfaces/cells.ts";
@@ -17,6 +18,8 @@ import { builtExecutable, reasonOfAge } from "./two-versions.ts";
 
 /** The table has about 170 rows. `warmSeconds` is the length of a warm-up, which the rows of an operation share. */
 const EFFORT: Effort = { warmSeconds: 2, coldRounds: 2, rounds: 3, seconds: 0.3 };
+/** More would make a smoke test time out on a busy machine. */
+const QUICK_CALLERS = 2;
 
 type Side = "ours" | "before" | "peer";
 
@@ -37,6 +40,12 @@ export async function interfaces(flags: readonly string[]): Promise<void> {
 
 function clientsOf({ sides }: Cell): Client[] {
   return typeof sides === "string" ? [] : [sides.ours, sides.peer];
+}
+
+/** In an exported release, git would name the commit of the repository around it. */
+function versionOfCheckout(checkout: string): string {
+  const label = existsSync(join(checkout, ".git")) ? undefined : basename(checkout);
+  return versionOfBuild([builtExecutable(checkout)], checkout, label);
 }
 
 function needsOf({ system, needs = [] }: Client): PeerProgram[] {
@@ -61,7 +70,7 @@ class Bench implements AsyncDisposable {
       options.isQuick ? "working" : "current",
     );
     for (const line of skipped) console.log(`SKIPPED, ${line}`);
-    const before = checkout && { before: versionOfBuild([builtExecutable(checkout)], checkout) };
+    const before = checkout && { before: versionOfCheckout(checkout) };
     this.versions = { ...before, mufakat: versionOfBuild(defaultProgram()), node: nodeVersion(), ...versions };
     this.disk = slowDisk(options.diskMs);
   }
@@ -72,9 +81,11 @@ class Bench implements AsyncDisposable {
     if (typeof sides === "string") return { ...facts, ours: `does not exist, since ${sides}` };
     const { warmSeconds, rounds, coldRounds = rounds, seconds } = this.options;
     for (const warming of warmSeconds > 0 ? warmingCells(cell) : []) {
-      // A backlog is sized by the turn before it, so one turn would be too short.
-      if (!this.warmed.has(warming)) await this.run(warming, this.cells.includes(warming), 0, 2, warmSeconds / 2);
+      if (this.warmed.has(warming)) continue;
       this.warmed.add(warming);
+      // A backlog is sized by the turn before it, so one turn would be too short.
+      await this.run(warming, this.cells.includes(warming), 0, 2, warmSeconds / 2);
+      await this.stopServers(this.cells.flatMap(clientsOf));
     }
     const isLong = cell.isLong === true;
     const costs = await this.run(cell, true, warmSeconds > 0 && !isLong ? 1 : 0, isLong ? coldRounds : rounds, seconds);
@@ -89,7 +100,8 @@ class Bench implements AsyncDisposable {
     rounds: number,
     seconds: number,
   ): Promise<Partial<Record<Side, Measured>>> {
-    const { feature, title, via, input, sides, since, operation, name, data, callers, effect } = cell;
+    const { feature, title, via, input, sides, since, operation, name, data, effect } = cell;
+    const callers = this.options.isQuick ? Math.min(cell.callers, QUICK_CALLERS) : cell.callers;
     if (typeof sides === "string") return {};
     const clients: [Side, Client][] = [["ours", sides.ours]];
     if (this.checkout !== undefined) clients.push(["before", sides.ours]);
@@ -109,12 +121,7 @@ class Bench implements AsyncDisposable {
     const results = await takeTurns(workload, entries, { warmSeconds: 0, rounds: dropped + rounds, seconds });
     for (const result of results)
       costs[result.contender.name as Side] = costOf({ ...result, turns: result.turns.slice(dropped) });
-    if (results.some(({ failure }) => failure !== undefined)) {
-      process.exitCode = 1;
-      // A driver's process ends with its first error, and later rows would share it.
-      await this.stopServers();
-      this.warmed.clear();
-    }
+    if (results.some(({ failure }) => failure !== undefined)) process.exitCode = 1;
     return costs;
   }
 
@@ -128,11 +135,14 @@ class Bench implements AsyncDisposable {
       : this.stages.ours.getOrInsertComputed(system, () => new Stage(defaultProgram(), disk, options.isQuick));
   }
 
-  /** Stops every system that none of the clients needs. The others run on, since a node keeps compiling for minutes. */
+  /**
+   * Stops each system that no later client needs. The others run on, since a node keeps compiling for minutes. A system
+   * that has failed stops too, because a driver's process ends with its first error.
+   */
   async stopServers(later: readonly Client[] = []): Promise<void> {
     for (const stages of Object.values(this.stages)) {
       for (const [system, stage] of stages) {
-        if (later.some((client) => client.system === system)) continue;
+        if (!stage.hasFailedPeer && later.some((client) => client.system === system)) continue;
         stages.delete(system);
         await stage[Symbol.asyncDispose]();
       }

@@ -30,7 +30,7 @@ MAX_LATENCIES = 50_000
 
 def confirm(is_confirmed: bool, reply: object) -> None:
     if not is_confirmed:
-        raise RuntimeError(f"The operation had no effect: {reply!r:.300}")
+        raise RuntimeError(f"The reply does not confirm the operation: {reply!r:.300}")
 
 
 class Calls:

@@ -33,7 +33,8 @@ export function driverOf<Client>({ open, close, steps }: Library<Client>): (setu
 }
 
 export function confirm(isConfirmed: boolean, reply: unknown): void {
-  if (!isConfirmed) throw new Error(`The operation had no effect: ${JSON.stringify(reply)?.slice(0, 300)}`);
+  if (!isConfirmed)
+    throw new Error(`The reply does not confirm the operation: ${JSON.stringify(reply)?.slice(0, 300)}`);
 }
 
 /** A ledger stores equal entries once, so each differs from all others. */

@@ -26,8 +26,9 @@ async function keyedEvents({ ports, name, data }: CallSetup, length: number): Pr
   return (seconds) => loop(1, seconds, () => Promise.all([topic.publish(data, { key: "key-0" }), received.take(1)]));
 }
 
+/** Each of the `callers` is a listener. */
 export function manyListeners(setup: CallSetup): Promise<Run> {
-  return keyedEvents(setup, 1_000);
+  return keyedEvents(setup, setup.callers);
 }
 
 export function oneListener(setup: CallSetup): Promise<Run> {

@@ -41,6 +41,8 @@ export interface Cell extends Work {
 }
 
 const MANY = 32;
+/** More processes would mostly measure the scheduler. */
+const MANY_COMMANDS = 8;
 const SMALL_BYTES = 100;
 const LARGE_BYTES = 100_000;
 /** The ledger takes entries of up to 64 KiB. */
@@ -175,7 +177,8 @@ function gridCell(operation: OperationName, via: InterfaceName, size: Size): Cel
   const hasData = facts.effect !== undefined || feature === "ledger";
   const large = feature === "ledger" ? LARGE_ENTRY_BYTES : LARGE_BYTES;
   const bytes = hasData && size === "large" ? large : SMALL_BYTES;
-  const sizedCallers = size === "large" ? MANY : 1;
+  const many = via === "command" ? MANY_COMMANDS : MANY;
+  const sizedCallers = size === "large" ? many : 1;
   const callers = operation === "listen" ? 1 : hasData ? CALLERS[via] : sizedCallers;
   const amount = bytes < 1000 ? `${bytes} B, ` : `${bytes / 1000} kB, `;
   return {
@@ -245,7 +248,7 @@ const FURTHER: readonly Cell[] = [
   further(
     gridCell("emit", "javascript", "small"),
     "keyed",
-    { title: "an event to one of 1,000 keyed listeners", input: "100 B, 1 at once", effect: undefined },
+    { title: "an event to one of 1,000 keyed listeners", input: "100 B, 1 at once", callers: 1_000, effect: undefined },
     { run: inDriver("client-costs.manyListeners") },
     { name: "mufakat with one listener", guarantee: "yes", system: mufakat, run: inDriver("client-costs.oneListener") },
   ),

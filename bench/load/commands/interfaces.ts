@@ -18,6 +18,10 @@ import { builtExecutable, reasonOfAge } from "./two-versions.ts";
 
 /** The table has about 170 rows. `warmSeconds` is the length of a warm-up, which the rows of an operation share. */
 const EFFORT: Effort = { warmSeconds: 2, coldRounds: 2, rounds: 3, seconds: 0.3 };
+/** A backlog is sized by the turn before it, so a warm-up of one turn would do too little. */
+const WARM_TURNS = 2;
+/** New nodes also compile what all operations share, which would count against the first rows. */
+const FIRST_WARM_TURNS = 10;
 /** More would make a smoke test time out on a busy machine. */
 const QUICK_CALLERS = 2;
 
@@ -83,8 +87,8 @@ class Bench implements AsyncDisposable {
     for (const warming of warmSeconds > 0 ? warmingCells(cell) : []) {
       if (this.warmed.has(warming)) continue;
       this.warmed.add(warming);
-      // A backlog is sized by the turn before it, so one turn would be too short.
-      await this.run(warming, this.cells.includes(warming), 0, 2, warmSeconds / 2);
+      const turns = this.stages.ours.has(sides.ours.system) ? WARM_TURNS : FIRST_WARM_TURNS;
+      await this.run(warming, this.cells.includes(warming), 0, turns, warmSeconds / WARM_TURNS);
       await this.stopServers(this.cells.flatMap(clientsOf));
     }
     const isLong = cell.isLong === true;

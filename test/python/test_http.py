@@ -48,6 +48,9 @@ def test_each_framing_of_a_reply_is_read(data, is_reusable, step):
         b"HTTP/1.1 100 Continue\r\n\r\n",
         b"HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n",
         b"-ERR unknown command\r\n",
+        b"HTTP/1.1 100 Continue\r\n\r\n" + OK + b"Date: to",
+        PLAIN + PLAIN,
+        PLAIN + b"HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n",
     ],
 )
 def test_a_cut_or_foreign_reply_is_a_failure_of_the_connection(data):
@@ -55,6 +58,20 @@ def test_a_cut_or_foreign_reply_is_a_failure_of_the_connection(data):
     read(reader, PLAIN, 1_000)
     with pytest.raises(ConnectionError):
         read(reader, data, 1_000)
+
+
+@pytest.mark.parametrize("endless", [b"a", b"\r\nA: b", b"\r\n\r\nHTTP/1.1 103 Early Hints\r\nA: b"])
+def test_endless_headers_are_a_failure_of_the_connection(endless):
+    with pytest.raises(ConnectionError, match="headers"):
+        read(ReplyReader(), b"HTTP/1.1 103 Early Hints\r\nA: b" + endless * 100_000, 1_000)
+
+
+def test_the_limit_of_the_headers_applies_to_each_reply_and_not_to_its_body():
+    reader, body = ReplyReader(), b"a" * 100_000
+    for _ in range(2):
+        assert (
+            read(reader, OK + b"A: %b\r\nContent-Length: 100000\r\n\r\n%b" % (body[:60_000], body), 1_000).body == body
+        )
 
 
 def test_only_the_client_s_own_calls_decline_the_copy_of_a_value(other, name, monkeypatch):

@@ -185,6 +185,25 @@ def test_a_cancelled_call_is_not_overtaken_by_the_next_of_its_group(run, relay, 
     assert set(stored(other, name).values()) == {"first", "bystander"}
 
 
+@pytest.mark.parametrize(("kind", "options"), [("queue", {"group": "g"}), ("topic", {})])
+def test_a_cancelled_call_is_not_overtaken_by_publish_batch(run, relay, other, name, monkeypatch, kind, options):
+    async def main(cluster):
+        target = getattr(cluster, kind)(name)
+        await cluster.request("GET", "/")
+        relay.is_swallowing = True
+        first, bystander = (asyncio.create_task(target.publish(data, **options)) for data in ("first", "bystander"))
+        await until(lambda: not relay.is_swallowing)
+        await cancel(first)
+        await asyncio.gather(target.publish_batch([{"data": "second", **options}]), bystander)
+
+    monkeypatch.setattr("mufakat._caller.BALANCED_ATTEMPT", 1)
+    run(main, urls=relay.url, discover=False)
+    if kind == "queue":
+        assert list(stored(other, name).values()) == ["first"]
+    else:
+        assert other.request("GET", f"/topic/{name}", {"after": 0})["events"][0]["data"] == "first"
+
+
 def test_a_batch_ends_with_its_last_caller(run, relay, name):
     async def main(cluster):
         await cluster.request("GET", "/")

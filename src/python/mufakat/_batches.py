@@ -138,11 +138,18 @@ class Batches:
             call.timeout = max(timeout - (monotonic() - batch.sent_at), min(timeout, MIN_TIMEOUT))
         return await send(waiter, call)
 
-    async def _outlast_abandoned(self, waiter: Waiter, key: Hashable, group: str, timeout: float) -> None:
+    async def follow(self, waiter: Waiter, call: Call, timeout: float) -> None:
+        """Keeps the application's own batch behind the cancelled calls of all groups of its queue or topic."""
+        subject = call.route.subject
+        key = (call.route.name, call.lane, ((subject, call.fields[subject]),))
+        await self._outlast_abandoned(waiter, key, None, timeout)
+
+    async def _outlast_abandoned(self, waiter: Waiter, key: Hashable, group: str | None, timeout: float) -> None:
         """A cancelled call is still retried with its batch. The next call of its group must not overtake it."""
         end = monotonic() + timeout
         for batch, groups in self._abandoned.copy().items():
-            if batch.key == key and group in groups and not await waiter.wait(batch.ended, end - monotonic()):
+            is_ahead = batch.key == key and (group is None or group in groups)
+            if is_ahead and not await waiter.wait(batch.ended, end - monotonic()):
                 raise crowded_error()
 
     def _join(self, key: Hashable, call: Call, part: Part) -> tuple[_Batch, bool]:

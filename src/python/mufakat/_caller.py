@@ -19,7 +19,7 @@ from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._replies import Reply
 from ._retries import Retries
-from ._routes import READ_CHANGES, READ_TOPIC, Fields, Route, format_request, read_reply
+from ._routes import PUBLISH_BATCH, PUBLISH_EVENTS, READ_CHANGES, READ_TOPIC, Fields, Route, format_request, read_reply
 from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
@@ -120,6 +120,8 @@ class Caller:
             if call.part is not None:
                 batches, timeout = self._batches.get(waiter), call.timeout or self.timeout
                 return await batches.send(waiter, call, call.part, self._send_in_turn, timeout)
+            if route is PUBLISH_BATCH or route is PUBLISH_EVENTS:
+                await self._batches.get(waiter).follow(waiter, call, call.timeout or self.timeout)
             return await self._send_in_turn(waiter, call)
         except MufakatError as error:
             subject = call.fields.get(route.subject)

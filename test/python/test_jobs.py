@@ -197,7 +197,9 @@ def test_a_scheduler_takes_a_zone_object(cluster, name):
     assert [job.due_at.hour for job in drain(queue.search())] == [23]
 
 
-def test_errors_steer_the_retry_of_a_job(cluster, jobs, work):
+def test_errors_steer_the_retry_of_a_job(cluster, jobs, work, caplog):
+    # A worker of pytest-xdist crashes when it reports a log with a lone surrogate.
+    caplog.set_level("CRITICAL", "mufakat")
     errors = {
         "long": ValueError("é\ud800" * 400_000),
         "final": mufakat.UnrecoverableError("no address"),

@@ -75,10 +75,11 @@ def test_the_limit_of_the_headers_applies_to_each_reply_and_not_to_its_body():
 
 
 def test_only_the_client_s_own_calls_decline_the_copy_of_a_value(other, name, monkeypatch):
-    begin, headers = Connection.begin, []
-    monkeypatch.setattr(Connection, "begin", lambda *given: headers.append(given[-1]) or begin(*given))
+    begin, headers = Connection.begin, {}
+    monkeypatch.setattr(Connection, "begin", lambda *given: headers.update({given[1]: given[-1]}) or begin(*given))
     other.cache().set(name, 1)
-    assert headers[-1] == "Prefer: return=minimal\r\n"
+    # A slow write is followed by the GET of a probe.
+    assert headers["POST"] == "Prefer: return=minimal\r\n"
     assert other.request("POST", f"/cache/{name}", {"data": 2})["new_data"] == 2
 
 

@@ -28,9 +28,9 @@ import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** These ceilings are a little above the real sizes. They catch an accident, such as the server's code in the client. */
 const MAX_INSTALLED_BYTES = 2_400_000;
-const MAX_GZIPPED_BYTES = 85_000;
+const MAX_GZIPPED_BYTES = 82_000;
 const MAX_GZIPPED_PUBLISHER_BYTES = 37_000;
-const MAX_GZIPPED_VERIFIER_BYTES = 19_000;
+const MAX_GZIPPED_VERIFIER_BYTES = 16_000;
 
 const folder = temporaryDirectory();
 const tsc = join(projectRoot, "node_modules/.bin/tsc");

@@ -61,7 +61,7 @@ async function checkGenesis(genesis: Genesis): Promise<void> {
   const { format, cluster, validators, operator_key: operator, predecessor, cut }: Genesis = genesis;
   const keys = validators.map(({ node, public_key: key }) => [node, key]);
   const link = predecessor ? [genesis.runs_in, predecessor.cluster_id, cut?.sequence, cut?.batch, cut?.chain_hash] : [];
-  const id = sha256(utf8(JSON.stringify([`mufakat genesis ${format}`, cluster, keys, operator, ...link])));
+  const id = await sha256(utf8(JSON.stringify([`mufakat genesis ${format}`, cluster, keys, operator, ...link])));
   demand(id.toHex() === genesis.cluster_id, "its cluster_id does not match its contents");
   await (predecessor ? checkGenesis(predecessor) : importKey(operator));
 }
@@ -111,17 +111,17 @@ async function checkEntry(entry: Omit<Certificate, "changes">, genesis: Genesis,
   const digest = fromHex(commit.digest);
   const set = await checkVotes(genesis, sets, exactly(4, commit), COMMIT, commit.view, digest);
   const hashes = [executed.digest, executed.result_root, executed.chain_hash].map((hash) => fromHex(hash));
-  await checkVotes(genesis, sets.slice(-1), exactly(5, executed), EXECUTED, 0, sha256(OUTCOME, ...hashes));
+  await checkVotes(genesis, sets.slice(-1), exactly(5, executed), EXECUTED, 0, await sha256(OUTCOME, ...hashes));
 
   const leaf = await requestLeaf(request, genesis);
-  const bundled = sha256(BUNDLE, replicaOf(set, node), bundle, inBundle.size, rootOf(leaf, inBundle));
-  const batch = sha256(BATCH, timeMs, inBatch.size, rootOf(sha256(LEAF, bundled), inBatch));
+  const bundled = await sha256(BUNDLE, replicaOf(set, node), bundle, inBundle.size, await rootOf(leaf, inBundle));
+  const batch = await sha256(BATCH, timeMs, inBatch.size, await rootOf(await sha256(LEAF, bundled), inBatch));
   demand(batch.toHex() === commit.digest, "the validators signed another request");
 
-  const results = rootOf(sha256(LEAF, sequence, leaf, sized(bytesOf(result))), inResults);
-  const summary = sha256(LEAF, commit.batch, digest, results, sequence - inResults.index, inResults.size);
+  const results = await rootOf(await sha256(LEAF, sequence, leaf, sized(bytesOf(result))), inResults);
+  const summary = await sha256(LEAF, commit.batch, digest, results, sequence - inResults.index, inResults.size);
   const isPlaced = inHistory.index === commit.batch - 1 && inHistory.size === executed.batch;
-  const history = rootOf(summary, inHistory).toHex();
+  const history = (await rootOf(summary, inHistory)).toHex();
   demand(isPlaced && history === executed.chain_hash, "the validators signed another position or result");
 }
 
@@ -221,15 +221,15 @@ async function isSignedWithSmallR(key: Bytes, signature: Bytes, signed: Bytes): 
 }
 
 /** Follows an inclusion path to its root (RFC 9162 §2.1.3.2). */
-function rootOf(leaf: Bytes, place: Certificate["in_batch"]): Bytes {
+async function rootOf(leaf: Bytes, place: Certificate["in_batch"]): Promise<Bytes> {
   const { index, size, path } = exactly(3, place);
   const flaw = "a Merkle path is malformed";
   demand(count(index) < count(size) && size <= 2 ** 31 && Array.isArray(place.path), flaw);
   let root = leaf;
   let used = 0;
   for (let at = index, last = size - 1; last > 0; at >>= 1, last >>= 1) {
-    if (at % 2 === 1) root = sha256(NODE, fromHex(path[used++]), root);
-    else if (at < last) root = sha256(NODE, root, fromHex(path[used++]));
+    if (at % 2 === 1) root = await sha256(NODE, fromHex(path[used++]), root);
+    else if (at < last) root = await sha256(NODE, root, fromHex(path[used++]));
   }
   demand(used === path.length, flaw);
   return root;

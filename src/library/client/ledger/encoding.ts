@@ -1,10 +1,9 @@
-import { sha256 as digest } from "@noble/hashes/sha2.js";
 import { concatBytes } from "../concat-bytes.ts";
 import { encoder } from "../json.ts";
 
 // The ledger's signed encoding (docs/internals/ledger-protocol.md). The client cannot reuse the node's code, which
-// checks signatures synchronously. Every value is checked as it is encoded, so that no two JSON values give the same
-// bytes.
+// needs synchronous hashes that WebCrypto lacks. Every value is checked as it is encoded, so that no two JSON values
+// give the same bytes.
 
 export type Bytes = Uint8Array<ArrayBuffer>;
 /** Raw bytes, or an integer that is written as a varint. */
@@ -47,7 +46,6 @@ export function sized(bytes: Bytes): Bytes {
   return join(bytes.length, bytes);
 }
 
-/** WebCrypto sends each digest to another thread, which costs many times the hash itself. */
-export function sha256(...parts: Part[]): Bytes {
-  return digest(join(...parts));
+export async function sha256(...parts: Part[]): Promise<Bytes> {
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", join(...parts)));
 }

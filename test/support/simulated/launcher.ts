@@ -1,5 +1,6 @@
 import { constants } from "node:os";
 import { runCli } from "../../../src/cli/application.ts";
+import { loadCommands } from "../../../src/cli/command-tree.ts";
 import type { ReplicaId } from "../../../src/core/raft/types.ts";
 import { SimNetwork } from "../../../src/sim/fakes/network.ts";
 import { cliContext, TestSignals } from "../cli/cli-context.ts";
@@ -15,6 +16,9 @@ const LINKS = { network: "connections", latencyMs: { min: 0.3, max: 2 }, slowFra
 /** The frames that a process has sent still arrive after its end, so its links break this much later. */
 const LAST_FRAMES_MS = 10;
 const FIRST_PORT = 10_000;
+
+/** Loaded beforehand, because an `import()` takes real time and would end at a different virtual time in each run. */
+export const commands = await loadCommands(["serve", "status"]);
 
 /** What outlives a node's processes. */
 interface Computer {
@@ -110,7 +114,7 @@ export class SimulatedLauncher implements Launcher {
     );
     process.after(
       world.between(BOOT_MS.min, BOOT_MS.max),
-      () => void runCli(inputs, context).then((code) => child.exit(code)),
+      () => void runCli(inputs, context, commands).then((code) => child.exit(code)),
     );
     return child;
   }

@@ -5,7 +5,7 @@ import * as outgoing from "../../../src/node/server/plumbing/outgoing/http-reque
 import { cli } from "../cli/cli-context.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { queueOn } from "../docs/runbook/health-check.ts";
-import type { SimulatedLauncher } from "./launcher.ts";
+import { commands, type SimulatedLauncher } from "./launcher.ts";
 import { simulatedLauncher } from "./simulate.ts";
 
 /** The packets from the first node to the second are dropped. */
@@ -84,7 +84,7 @@ export class Topology implements AsyncDisposable {
     // Commands use `node:http`, which has no simulated form.
     using _ = spyOn(outgoing, "directFetch").mockImplementation((url, init) => fetch(url, init));
     const urls = this.cluster.runningIds.map((id) => this.cluster.url(id));
-    return (await cli(["status", "--url", urls.join(","), ...flags])).stdout;
+    return (await cli(["status", "--url", urls.join(","), ...flags], {}, commands)).stdout;
   }
 
   async spareNodes(): Promise<Record<"locks" | "cache" | "queues", number>> {

@@ -20,6 +20,9 @@ ANY_VERSION = sentinel("ANY_VERSION")
 """The default of `if_version`. With None, `if_version=entry and entry.version` would overwrite a key created since."""
 MAX_INTEGER = 2**53 - 1
 
+_has_scalar_name = re.compile(rb'"(?:[-0-9][-+.0-9e]*|true|false|null)":').search
+"""Finds a member whose name may have been a number, a bool or None. It is many times faster than walking the value."""
+
 
 class StoreAccess:
     def __init__(self, client: Client, name: object) -> None:
@@ -51,7 +54,7 @@ class StoreAccess:
         serializer = self.client.serializer
         try:
             dumped = serializer.dump(value)
-            if serializer is PLAIN:
+            if serializer is PLAIN and _has_scalar_name(dumped):
                 _check_dict_keys(value)
         except MufakatError as error:
             raise self._about(key, error) from error.__cause__

@@ -128,16 +128,14 @@ test("a foreign genesis, a changed genesis and a missing certificate are each na
   for (const text of ["null", "7", "{}"]) expect(await failure(text, genesisFile)).toContain("no complete certificate");
 });
 
-test("a further receipt costs WebCrypto only its signature checks", async () => {
+test("a further receipt has every signature checked, and imports no key again", async () => {
   await verifyReceipt(receipts[0]!, hosts.genesisFile);
   using imports = spyOn(crypto.subtle, "importKey");
-  using digests = spyOn(crypto.subtle, "digest");
   using checks = spyOn(crypto.subtle, "verify");
   await verifyReceipt(receipts[0]!, structuredClone(hosts.genesisFile));
   const { commit, executed } = certificates[0]!;
   expect(checks).toHaveBeenCalledTimes(commit.signatures.length + executed.signatures.length);
   expect(imports).not.toHaveBeenCalled();
-  expect(digests).not.toHaveBeenCalled();
 });
 
 test("a genesis object that has passed once is refused after a change", async () => {

@@ -48,10 +48,26 @@ export function describeArea(subject: ClientSubject): void {
   for (const group of [acquiring, claiming, refusing, losing, nesting, closing, permitsAndElections, company])
     group(check);
 
+  // A busy machine can take longer for a release than `close` waits for it.
+  const connectPatiently = () => subject.connect(IS_PATIENT ? { clock: slowClock } : {});
+
+  test("close keeps a lock until its handler has stopped", async () => {
+    const name = uniqueName();
+    await using cluster = connectPatiently();
+    await using other = subject.connect();
+    let status = "";
+    const run = cluster.withLock(name, async ({ signal }) => {
+      void cluster.close();
+      await aborted(signal);
+      ({ status } = await stateOf(other, name));
+    });
+    expect([await codeOf(run), status]).toEqual(["closed", "held"]);
+    expect((await stateOf(other, name)).status).toBe("available");
+  });
+
   test("close releases the other locks when its limit ends the wait for a handler", async () => {
     const name = uniqueName();
-    // A busy machine can take longer for the release than `close` waits for it.
-    await using cluster = subject.connect(IS_PATIENT ? { clock: slowClock } : {});
+    await using cluster = connectPatiently();
     await using other = subject.connect();
     await cluster.lock(name, { ttlMs: 600_000 });
     await new Promise((started) => void cluster.withLock(`${name}2`, (lock) => new Promise(() => started(lock))));
@@ -344,17 +360,6 @@ function closing(check: Check): void {
     } finally {
       handled.resolve();
     }
-  });
-
-  check("close keeps a lock until its handler has stopped", async (cluster, name, other) => {
-    let status = "";
-    const run = cluster.withLock(name, async ({ signal }) => {
-      void cluster.close();
-      await aborted(signal);
-      ({ status } = await stateOf(other, name));
-    });
-    expect([await codeOf(run), status]).toEqual(["closed", "held"]);
-    expect((await stateOf(other, name)).status).toBe("available");
   });
 }
 

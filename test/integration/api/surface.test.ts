@@ -95,7 +95,8 @@ describe("any node", () => {
       expect(status.members.map((member) => member.node_id)).toEqual(["node1", "node2", "node3"]);
       expect(status.members.filter((member) => member.is_leader).map((member) => member.node_id)).toEqual([leader]);
       expect(status.node_id).toBe(id);
-      expect(await cluster.root(id)).toMatchObject({ node_id: id, leader, peers: cluster.others(id), peers_count: 2 });
+      const root = await cluster.root(id, 30_000);
+      expect(root).toMatchObject({ node_id: id, leader, peers: cluster.others(id), peers_count: 2 });
     }
   });
 

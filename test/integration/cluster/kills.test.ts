@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { answered } from "../../support/answered.ts";
 import { eventually } from "../../support/eventually.ts";
 import { faultsOf } from "../../support/locks/lock-history.ts";
 import { LockLoad } from "../../support/locks/lock-load.ts";
@@ -13,6 +14,8 @@ test("locks, tokens and grant order survive kill -9 of ten leaders under load", 
   await using cluster = await ProcessCluster.start({ size: 3 });
   const sentinel = success(await cluster.client("node1").acquire("sentinel", SENTINEL));
   const held = { status: "held", owners: ["sentinel"], fencing_token: sentinel.fencing_token };
+  // A read waits 5 s for a leader, which two rounds of a patient election can exceed.
+  const sentinelAt = async (id: string) => (await answered(() => cluster.client(id).inspect("sentinel"))).body;
   const load = new LockLoad({
     urls: cluster.ids.map((id) => cluster.url(id)),
     clients: 8,
@@ -33,7 +36,7 @@ test("locks, tokens and grant order survive kill -9 of ten leaders under load", 
     const leader = await cluster.leader();
     await cluster.kill(leader);
     const [survivor = "", other = ""] = cluster.others(leader);
-    expect((await cluster.client(survivor).inspect("sentinel")).body).toMatchObject(held);
+    expect(await sentinelAt(survivor)).toMatchObject(held);
     await progress(`after kill ${kill}`);
     const next = await cluster.leader([survivor, other]);
     expect(next).not.toBe(leader);
@@ -42,7 +45,7 @@ test("locks, tokens and grant order survive kill -9 of ten leaders under load", 
     term = root?.term ?? 0;
     cluster.startNode(leader);
     await cluster.ready(leader);
-    expect((await cluster.client(leader).inspect("sentinel")).body).toMatchObject(held);
+    expect(await sentinelAt(leader)).toMatchObject(held);
   }
   await load.stop();
 

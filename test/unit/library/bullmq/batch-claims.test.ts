@@ -96,7 +96,8 @@ test("after its concurrency is lowered, a Worker returns the surplus once, which
 });
 
 test("a Worker whose concurrency was raised fills those slots with one claim from then on", async () => {
-  await using app = new BullmqApp(memoryCluster());
+  const cluster = memoryCluster();
+  await using app = new BullmqApp(cluster);
   const queue = app.queue();
   const held = new HeldJobs();
   app.worker(held.processor).concurrency = 10;
@@ -104,6 +105,8 @@ test("a Worker whose concurrency was raised fills those slots with one claim fro
   await until("ten jobs", () => held.started.length === 10);
   held.end(...held.started);
   await until("their end", async () => (await queue.getCompletedCount()) === 10);
+  // The Worker claims once more after its last result, and finds nothing.
+  await cluster.idle();
   const before = app.claims.length;
   await queue.addBulk(jobs(10));
   await until("twenty jobs", () => held.started.length === 20);

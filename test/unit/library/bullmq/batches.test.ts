@@ -12,6 +12,7 @@ import {
 } from "../../../../src/library/bullmq/index.ts";
 import { memoryCluster } from "../../../../src/testing/index.ts";
 import { type Bullmq, onStore, VERSIONS } from "../../../conformance/bullmq/versions.ts";
+import { changeLimits } from "../../../support/engine/change-limits.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { BullmqApp } from "../../../support/jobs/bullmq-app.ts";
 
@@ -236,6 +237,8 @@ describe.each(VERSIONS)("a batch worker of the %s BullMQ", (_, bullmq) => {
     [50, 4],
     [500, 2],
   ])("fills batches of %d to 90 %% from a backlog, with a concurrency of %d and retries", async (size, concurrency) => {
+    // This limit runs in real time, so a stall would start a partial batch.
+    using _ = changeLimits({ maxBatchRefillMs: 600_000 });
     await using scene = new Scene(bullmq);
     const count = size < 500 ? 30 * size : 10 * size - 10;
     await scene.add(count, { attempts: 100, removeOnComplete: true });

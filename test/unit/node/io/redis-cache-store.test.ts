@@ -112,8 +112,9 @@ if (has("redis-server")) {
     test("keeps the versions of deleted and expired values for a limited time", async () => {
       await store.save("removed", text("a"), "5", undefined);
       expect(await store.save("removed", undefined, "6", undefined)).toBe("saved");
-      await store.save("old", text("a"), "6", 100);
-      expect((await store.load("old", "6"))?.expiresInMs).toBeGreaterThan(0);
+      await store.save("fresh", text("a"), "6", 3_600_000);
+      expect((await store.load("fresh", "6"))?.expiresInMs).toBeWithin(1, 3_600_001);
+      expect(await store.save("old", text("a"), "6", 100)).toBe("saved");
       await eventually(async () => (await store.load("old", "6")) === undefined, { what: "it has expired" });
       for (const key of ["removed", "old"]) {
         expect(await store.load(key, "6")).toBeUndefined();

@@ -28,7 +28,7 @@ import {
   searchJobs,
 } from "../src/api/job-queue/search.ts";
 import { jobQueueStatistics } from "../src/api/job-queue/stats.ts";
-import { claimJobs, completeJob, extendJob, failJob, releaseJob } from "../src/api/job-queue/work.ts";
+import { claimJobs, completeJob, completeJobs, extendJob, failJob, releaseJob } from "../src/api/job-queue/work.ts";
 import {
   queryJobs,
   changeJobBound,
@@ -72,6 +72,7 @@ export const jobRoutes: readonly Route[] = [
 
   route("POST", "/job-queue/:queue/claim", claimJobs, ["queue"]),
   route("POST", "/job-queue/:queue/jobs/:id/extend", extendJob, ["queue", "id"]),
+  route("POST", "/job-queue/:queue/complete", completeJobs, ["queue"]),
   route("POST", "/job-queue/:queue/jobs/:id/complete", completeJob, ["queue", "id"]),
   route("POST", "/job-queue/:queue/jobs/:id/fail", failJob, ["queue", "id"]),
   route("POST", "/job-queue/:queue/jobs/:id/release", releaseJob, ["queue", "id"]),

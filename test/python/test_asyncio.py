@@ -7,6 +7,7 @@ import time
 import pytest
 
 import mufakat
+from mufakat._connection import Connection
 from support import DEADLINE, cancel, eventually, holders, stats, until, waiters
 
 
@@ -91,6 +92,24 @@ def test_a_cancelled_worker_returns_its_messages_without_a_failure(run, other, n
 
     counts = run(main)
     assert (counts["ready"], counts["nacked"]) == (2, 0)
+
+
+@pytest.mark.parametrize("kind", ["queue", "job_queue"])
+def test_a_stop_interrupts_an_idle_worker_s_poll(run, name, monkeypatch, kind):
+    begin, polls = Connection.begin, []
+    monkeypatch.setattr(Connection, "begin", lambda *given: (polls.append(given[3] or b""), begin(*given)))
+    monkeypatch.setattr("mufakat._caller.TICK", 600)
+    monkeypatch.setattr("mufakat._message_worker.WAIT", 50)
+    monkeypatch.setattr("mufakat._job_worker.WAIT", 50)
+
+    async def main(cluster):
+        worker = getattr(cluster, kind)(name).worker(print)
+        running = asyncio.create_task(worker.run())
+        await until(lambda: any(b'"wait"' in body for body in polls))
+        worker.stop()
+        await asyncio.wait_for(running, 30)
+
+    run(main)
 
 
 def test_a_client_serves_one_event_loop_after_another(nodes, name):

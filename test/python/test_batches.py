@@ -8,8 +8,10 @@ import threading
 import pytest
 
 import mufakat
+from mufakat import _job_attempt
 from mufakat._batches import Batches
 from mufakat._connection import Connection
+from mufakat._routes import COMPLETE_JOBS
 from mufakat._waiting import Waiter
 from support import DEADLINE, cancel, eventually, free_port, stats, until
 
@@ -59,6 +61,62 @@ def test_the_events_of_one_turn_share_a_request(run, name, posted):
     assert [path for path, _ in posted] == ["batch"]
     assert repeated == first < second
     assert [each.duplicate for each in (first, second, repeated)] == [False, False, True]
+
+
+def test_the_jobs_of_one_turn_share_a_request(run, other, name, posted):
+    async def main(cluster):
+        return await asyncio.gather(*(cluster.job_queue(name).add("é", [n], id=f"id-{n % 2}") for n in range(3)))
+
+    added = run(main)
+    assert [path for path, _ in posted] == ["batch"]
+    assert [(job.id, job.duplicate) for job in added] == [("id-0", False), ("id-1", False), ("id-0", True)]
+    assert [other.job_queue(name).get(job).data for job in added] == [[0], [1], [0]]
+
+
+def test_a_refused_job_fails_alone_with_its_usual_error(run, other, name):
+    async def main(cluster):
+        jobs = cluster.job_queue(name)
+        [usual] = await outcomes([jobs.add("job", 0, id="7")])
+        return usual, await outcomes([jobs.add("job", None), jobs.add("job", 2, id="7"), jobs.add("job", 3)])
+
+    usual, (first, refusal, last) = run(main)
+    assert str(refusal) == str(usual)
+    assert {job.id: job.data for job in other.job_queue(name).search()} == {first.id: None, last.id: 3}
+
+
+def test_large_jobs_share_requests_of_up_to_the_limit(run, name, posted):
+    run(lambda cluster: asyncio.gather(*(cluster.job_queue(name).add(str(n), "x" * 500_000) for n in range(4))))
+    assert [path for path, _ in posted] == ["batch", "batch"]
+
+
+@pytest.mark.parametrize("options", [{"group": {"id": "g"}}, {"deduplication": {"id": "d"}}])
+def test_jobs_whose_order_matters_go_alone(run, name, posted, options):
+    run(lambda cluster: asyncio.gather(*(cluster.job_queue(name).add("job", n, **options) for n in range(2))))
+    assert [path for path, _ in posted] == ["jobs", "jobs"]
+
+
+@pytest.mark.parametrize("has_route", [True, False])
+def test_the_completions_of_one_turn_share_a_request(run, other, name, posted, monkeypatch, has_route):
+    if not has_route:
+        lacking = _job_attempt._COMPLETIONS._replace(route=COMPLETE_JOBS._replace(path="/job-queue/{}/absent"))
+        monkeypatch.setattr(_job_attempt, "_COMPLETIONS", lacking)
+    jobs = other.job_queue(name)
+    added = jobs.add_many({"name": "job", "data": data} for data in (None, "é", [1.5]))
+
+    async def main(cluster):
+        together = asyncio.Barrier(len(added))
+
+        async def handle(job):
+            await together.wait()
+            worker.stop()
+            return job.data
+
+        worker = cluster.job_queue(name).worker(handle, concurrency=len(added))
+        await worker.run()
+
+    run(main)
+    assert [jobs.result(job) for job in added] == [None, "é", [1.5]]
+    assert [path for path, _ in posted].count("complete") == (1 if has_route else 3)
 
 
 def test_a_lone_publish_takes_its_own_route(cluster, name, posted):

@@ -4,7 +4,7 @@ import { limits } from "../../core/kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, Switch, text, Wait } from "../names.ts";
 import { operation } from "../operation.ts";
-import { numbered, Visibility } from "../queues/fields.ts";
+import { changeErrors, numbered, Visibility } from "../queues/fields.ts";
 import {
   Count,
   groupLimitInputs,
@@ -78,6 +78,31 @@ export const completeJob = operation({
   input: () => z.strictObject({ ...heldJob, result: AnyJson.optional() }),
   errors: ["wrong_job_state", ...settlement.errors],
   payload: { member: "result" },
+});
+
+const listError = `must be a list of 1 to ${limits.maxJobsPerStep} jobs`;
+
+export const completeJobs = operation({
+  ...settlement,
+  name: "jobs.completeBatch",
+  summary: "Complete several claimed jobs. Each succeeds or fails by itself.",
+  input: () =>
+    z.strictObject({
+      queue: JobQueueName,
+      jobs: z
+        .array(z.strictObject({ id: oneJob.id, token: Token, result: AnyJson.optional() }), { error: listError })
+        .min(1, { error: listError })
+        .max(limits.maxJobsPerStep, { error: listError }),
+    }),
+  output: () =>
+    z.strictObject({
+      queue: z.string(),
+      /** One result per job, in order. `limit`: the job is still held, and must be sent again. */
+      results: z.array(z.enum(["completed", "stale_attempt", "wrong_job_state", "limit"])).readonly(),
+    }),
+  errors: [...changeErrors, "feature_level"],
+  retry: { insteadOfKey: "each job's `token`" },
+  payload: { list: "jobs", member: "result" },
 });
 
 export const failJob = operation({

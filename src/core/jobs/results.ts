@@ -1,3 +1,4 @@
+import { ByteReader } from "../kernel/bytes.ts";
 import { flag, list, oneOf, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
 import { jobView, sweepCursor } from "./fields.ts";
@@ -109,6 +110,14 @@ export const jobResult = union([
 ]);
 
 export type JobResult = ValueOf<typeof jobResult>;
+/** Reads the results of one log entry, which follow each other without a count. */
+export function decodeJobResults(bytes: Uint8Array): JobResult[] {
+  const reader = new ByteReader(bytes);
+  const results: JobResult[] = [];
+  while (reader.remaining > 0) results.push(jobResult.read(reader));
+  return results;
+}
+
 export type ResultOf<Type extends JobResult["type"]> = Extract<JobResult, { type: Type }>;
 
 export function refuse(reason: RefusalReason): ResultOf<"refused"> {

@@ -3,8 +3,8 @@ import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../../core/jobs/commands.ts";
 import { type AnswerOf, jobAnswer, type JobQuery, jobQuery } from "../../core/jobs/queries.ts";
-import { type JobResult, jobResult } from "../../core/jobs/results.ts";
-import { ByteReader, ByteWriter } from "../../core/kernel/bytes.ts";
+import { decodeJobResults, type JobResult } from "../../core/jobs/results.ts";
+import { ByteWriter } from "../../core/kernel/bytes.ts";
 import { limits } from "../../core/kernel/limits.ts";
 import { decode, encode } from "../../core/machine/variants.ts";
 import { Base64Bytes, bytesOfField } from "../../api/text/base64.ts";
@@ -150,9 +150,7 @@ export class JobLink {
       // attachment, and `results` may then come back as bytes too.
       const input = { key_prefix: this.prefix, commands: new Base64Bytes(writer.written()) as unknown as string };
       const reply = await this.cluster.call("jobs.execute", input, this.options);
-      const reader = new ByteReader(bytesOfField(reply.results));
-      const results: JobResult[] = [];
-      while (reader.remaining > 0) results.push(jobResult.read(reader));
+      const results = decodeJobResults(bytesOfField(reply.results));
       // The shard may execute only the first few commands, or none (rule J5). The rest go into the next request.
       this.pending.unshift(...batch.slice(results.length));
       results.forEach((result, at) => this.handOver(() => batch[at]?.resolve(result)));

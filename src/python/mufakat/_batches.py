@@ -58,21 +58,23 @@ class Part(NamedTuple):
 
 
 class _ItemWriter(Serializer):
-    """Writes a list of items that are already JSON."""
+    """Writes fields in which bytes, and the items of a list, are already JSON."""
 
     def write(self, data: Any) -> bytes:
-        members = [
-            to_json(name) + (b":[%b]" % b",".join(value) if isinstance(value, list) else b":" + to_json(value))
-            for name, value in data.items()
-        ]
-        return b"{%b}" % b",".join(members)
+        return b"{%b}" % b",".join([b"%b:%b" % (to_json(name), _to_member(value)) for name, value in data.items()])
+
+
+def _to_member(value: Any) -> bytes:
+    if isinstance(value, list):
+        return b"[%b]" % b",".join(value)
+    return value if isinstance(value, bytes) else to_json(value)
 
 
 ITEM_WRITER = _ItemWriter()
 
 
 def to_item(data: bytes, fields: Fields) -> bytes:
-    """Returns the JSON of a message or an event."""
+    """Returns the JSON of a message, an event or a job."""
     given = {name: value for name, value in fields.items() if value is not None}
     return b'{"data":%b,%b' % (data, to_json(given)[1:]) if given else b'{"data":%b}' % data
 

@@ -19,7 +19,18 @@ from ._lines import Lines
 from ._nodes import Node, Nodes
 from ._replies import Reply
 from ._retries import Retries
-from ._routes import PUBLISH_BATCH, PUBLISH_EVENTS, READ_CHANGES, READ_TOPIC, Fields, Route, format_request, read_reply
+from ._routes import (
+    CLAIM_JOBS,
+    PUBLISH_BATCH,
+    PUBLISH_EVENTS,
+    READ_CHANGES,
+    READ_TOPIC,
+    SUBSCRIBE,
+    Fields,
+    Route,
+    format_request,
+    read_reply,
+)
 from ._serializer import PLAIN, Serializer
 from ._settings import Settings
 from ._threads import Threads
@@ -323,8 +334,10 @@ class Caller:
     ) -> Reply | None:
         most = UNSAFE_SILENT_TICKS if call.route.repetition == "unsafe" else SILENT_TICKS * timeout_factor
         silent, replies = 0, node.replies
+        # A stopping worker takes back what its poll may have got. Other calls get the rest of a tick for their reply.
+        stop = call.stop if call.wait > 0 and call.route in (SUBSCRIBE, CLAIM_JOBS) else None
         try:
-            while (reply := await connection.advance(waiter, min(until, monotonic() + TICK))) is None:
+            while (reply := await connection.advance(waiter, min(until, monotonic() + TICK), stop)) is None:
                 if monotonic() >= until:
                     break
                 if self.pid != os.getpid() or (call.stop and call.stop.is_set):

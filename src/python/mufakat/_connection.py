@@ -16,7 +16,7 @@ from . import _limits as limits
 from ._clock import monotonic, time
 from ._errors import is_from_signal
 from ._replies import Reply, ReplyReader
-from ._waiting import Waiter
+from ._waiting import Signal, Waiter
 
 MAX_IDLE = limits.CONNECTION_IDLE_MS / 1000 - 6
 """A node closes an idle connection, and its timer is coarse. A write that met the closing would be unanswered."""
@@ -78,16 +78,16 @@ class Connection:
                 f"{head}Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
             )
 
-    async def advance(self, waiter: Waiter, until: float) -> Reply | None:
-        """Sends and receives. Returns None if the time has come first, and can then be called again."""
+    async def advance(self, waiter: Waiter, until: float, stop: Signal | None = None) -> Reply | None:
+        """Sends and receives. Returns None if the time or `stop` has come first, and can then be called again."""
         try:
             while self._unsent:
                 sent = await self._retry(waiter, self._send, True, until)
                 self._unsent = memoryview(self._unsent)[sent:] if sent < len(self._unsent) else b""
                 if not self._unsent:
                     # The reply cannot be there yet, so a read before this wait would be a wasted system call.
-                    await waiter.ready(self._socket, False, max(0, until - monotonic()))
-            while (reply := self._reader.feed(await self._retry(waiter, self._receive, False, until))) is None:
+                    await waiter.ready(self._socket, False, max(0, until - monotonic()), stop)
+            while (reply := self._reader.feed(await self._retry(waiter, self._receive, False, until, stop))) is None:
                 pass
         except SilenceError:
             return None
@@ -138,7 +138,9 @@ class Connection:
                 raise
             raise SilenceError("no connection in time") from None
 
-    async def _retry[T](self, waiter: Waiter, operation: Callable[[], T], is_writing: bool, until: float) -> T:
+    async def _retry[T](
+        self, waiter: Waiter, operation: Callable[[], T], is_writing: bool, until: float, stop: Signal | None = None
+    ) -> T:
         """Gives up only after a wait in vain, so that a busy or paused process does not blame the node."""
         is_over = False
         while True:
@@ -148,4 +150,4 @@ class Connection:
                 must_write = is_writing if isinstance(error, BlockingIOError) else type(error) is ssl.SSLWantWriteError
             if is_over:
                 raise SilenceError("no reply in time")
-            is_over = not await waiter.ready(self._socket, must_write, max(0, until - monotonic()))
+            is_over = not await waiter.ready(self._socket, must_write, max(0, until - monotonic()), stop)

@@ -3,18 +3,20 @@
 import asyncio
 import math
 import traceback
+from collections.abc import Callable
 from typing import Any
 
 from . import _limits as limits
 from . import _routes as routes
 from ._attempt import Attempt, Ending, Handler
+from ._batches import ITEM_WRITER, BatchRoute, Part
 from ._caller import Call
 from ._client import Client
 from ._delivery import DeadLetterError, RetryLaterError, describe_failure
 from ._errors import MufakatError, copy_error, log
 from ._job_views import to_datetime
 from ._leases import Keeper, now
-from ._routes import Fields
+from ._routes import Fields, Route
 from ._values import Duration, seconds
 from ._waiting import Signal, Waiter
 
@@ -46,6 +48,14 @@ class JobAttempt(Attempt):
         self.cancellation: MufakatError | None = None
         self._cancelled = Signal()
         self._held = {**self.address, "token": self.token}
+
+    def request(self, route: Route, fields: Fields, on_send: Callable[[], None] | None = None) -> Call:
+        """Completions share requests. A node of 0.7.0 refuses such a request, and each then goes alone."""
+        call = super().request(route, fields, on_send)
+        if route is routes.COMPLETE_JOB:
+            item = ITEM_WRITER.write({name: value for name, value in fields.items() if name != "queue"})
+            call.part = Part(_COMPLETIONS, (("queue", fields["queue"]),), item)
+        return call
 
     async def renew(self, waiter: Waiter) -> None:
         await self.extend(waiter, self.request(routes.EXTEND_JOB, {}))
@@ -80,17 +90,15 @@ class JobAttempt(Attempt):
             raise
         except DelayedError as delayed:
             return Ending(routes.RELEASE_JOB, {**self._held, "delay": delayed.delay})
-        serializer = self.client.serializer
         try:
             # The handler's other threads or tasks could change the result between two tries of the request.
-            written = serializer.dump(result)
-            data = serializer.read(written)
+            written = self.client.serializer.dump(result)
         except MufakatError as error:
             raise UnrecoverableError(f"The result cannot be stored. {error.message}") from error
         if len(written) > limits.MAX_JOB_BYTES:
             message = f"The result is too large: it has {len(written)} bytes, and the limit is {limits.MAX_JOB_BYTES}."
             raise UnrecoverableError(f"{message} Store it elsewhere, and return a reference.")
-        return Ending(routes.COMPLETE_JOB, {**self._held, "result": data}, serializer)
+        return Ending(routes.COMPLETE_JOB, {**self._held, "result": written}, ITEM_WRITER)
 
     def failure(self, error: BaseException) -> Ending:
         described = describe_failure(error)
@@ -201,6 +209,13 @@ class ClaimedJob(JobView):
             f"{child['queue']}:{child['id']}": client.serializer.to_value(child.get("result"))
             async for child in client.items(call, "children")
         }
+
+
+def _split_results(reply: Fields) -> list[Fields | None]:
+    return [{"state": result} if result == "completed" else None for result in reply["results"]]
+
+
+_COMPLETIONS = BatchRoute(routes.COMPLETE_JOBS, "jobs", _split_results)
 
 
 def _well_formed(note: str) -> str:

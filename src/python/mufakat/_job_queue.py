@@ -6,6 +6,7 @@ from typing import Any, Literal, Unpack
 
 from . import _job_views as views
 from . import _routes as routes
+from ._batches import ITEM_WRITER, BatchRoute, Part, to_item
 from ._caller import Call
 from ._client import Client
 from ._clock import monotonic
@@ -57,20 +58,20 @@ class JobQueue:
     async def add(self, name: str, data: Any, **options: Unpack[JobOptions]) -> AddedJob:
         """Stores a job once, however often the client has to retry."""
         fields = to_fields(NewJob, {"name": name, "data": data, **options}, self._serializer)
-        reply = await self._call(routes.ADD_JOB, fields)
-        return AddedJob(reply["id"], reply["after"], reply.get("duplicate"), reply["queue"])
+        written = self._serializer.write(fields.pop("data"))
+        item = to_item(written, fields)
+        call = Call(routes.ADD_JOB, {"queue": self._name, **fields, "data": written}, serializer=ITEM_WRITER)
+        # A cancelled call is still retried with its batch. It could overtake the next job of its group, or replace it.
+        if "group" not in fields and "deduplication" not in fields:
+            call.part = Part(_JOBS, (("queue", self._name),), item)
+        return _to_added(await self._client.call(call))
 
     async def add_many(self, jobs: Iterable[NewJob]) -> list[AddedJob]:
         """Stores all of up to 1,000 jobs, or none. Each is a dict with the arguments of `add`."""
         batch = [to_fields(NewJob, job, self._serializer) for job in jobs]
         if not batch:
             return []
-        reply = await self._call(routes.ADD_JOBS, {"jobs": batch})
-        duplicates = set(reply["duplicates"]) if "duplicates" in reply else None
-        return [
-            AddedJob(job_id, reply["after"], None if duplicates is None else at in duplicates, reply["queue"])
-            for at, job_id in enumerate(reply["ids"])
-        ]
+        return list(map(_to_added, _split_ids(await self._call(routes.ADD_JOBS, {"jobs": batch}))))
 
     async def add_flow(
         self, name: str, data: Any, children: Iterable[FlowChild], **options: Unpack[FlowOptions]
@@ -302,6 +303,21 @@ class JobQueue:
 async def list_job_queues(client: Client, prefix: str) -> list[JobQueueSummary]:
     call = Call(routes.LIST_JOB_QUEUES, {"prefix": text("prefix", prefix)})
     return [views.to_summary(queue) async for queue in client.items(call, "queues")]
+
+
+def _split_ids(reply: Fields) -> list[Fields]:
+    duplicates = set(reply["duplicates"]) if "duplicates" in reply else None
+    return [
+        {**reply, "id": job_id, "duplicate": None if duplicates is None else at in duplicates}
+        for at, job_id in enumerate(reply["ids"])
+    ]
+
+
+_JOBS = BatchRoute(routes.ADD_JOBS, "jobs", _split_ids)
+
+
+def _to_added(reply: Fields) -> AddedJob:
+    return AddedJob(reply["id"], reply["after"], reply.get("duplicate"), reply["queue"])
 
 
 def _locate(job: JobRef) -> Fields:

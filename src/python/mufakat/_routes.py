@@ -110,6 +110,7 @@ REMOVE_SCHEDULER = _job_route("removeScheduler", "DELETE", "/schedulers/{}", ite
 CLAIM_JOBS = _job_route("claim", "POST", "/claim", "harmless")
 EXTEND_JOB = _job_route("extend", "POST", "/jobs/{}/extend")
 COMPLETE_JOB = _job_route("complete", "POST", "/jobs/{}/complete")
+COMPLETE_JOBS = _job_route("completeBatch", "POST", "/complete", "harmless")
 FAIL_JOB = _job_route("fail", "POST", "/jobs/{}/fail")
 RELEASE_JOB = _job_route("release", "POST", "/jobs/{}/release")
 PUBLISH_EVENT = _topic_route("publish", "POST", "")._replace(body="data")

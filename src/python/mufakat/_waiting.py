@@ -48,8 +48,8 @@ class Signal:
 class Waiter:
     """Waits by blocking the thread."""
 
-    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float) -> bool:
-        """Returns True when the socket is ready, and False when the time has passed."""
+    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float, stop: Signal | None = None) -> bool:
+        """Returns True when the socket is ready, and False when the time has passed. `stop` may end the wait sooner."""
         return _poll(sock, is_writing, seconds)
 
     async def wait(self, signal: Signal, seconds: float) -> bool:
@@ -112,7 +112,7 @@ class AsyncioWaiter(Waiter):
         # An event loop holds its tasks only weakly.
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float) -> bool:
+    async def ready(self, sock: socket.socket, is_writing: bool, seconds: float, stop: Signal | None = None) -> bool:
         loop = asyncio.get_running_loop()
         woken = loop.create_future()
         descriptor = sock.fileno()
@@ -122,7 +122,10 @@ class AsyncioWaiter(Waiter):
             # The default event loop of Windows cannot watch a socket.
             return await loop.run_in_executor(None, _poll, sock, is_writing, seconds)
         try:
-            return await _until(woken, seconds)
+            if stop is None:
+                return await _until(woken, seconds)
+            with stop.calling(lambda: _call_in(loop, _wake, woken)):
+                return await _until(woken, seconds)
         finally:
             (loop.remove_writer if is_writing else loop.remove_reader)(descriptor)
 

@@ -192,6 +192,14 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["jobs.children", () => ({ queue: "books", id: "book-7", kind: "unprocessed" })],
   ["jobs.cancel", () => ({ queue: "pdf", id: "2", reason: "The order was withdrawn." })],
   ["jobs.release", ({ "jobs.claim": claim }) => heldJob(claim, 1)],
+  ["jobs.claim", () => ({ queue: "chapters" })],
+  [
+    "jobs.completeBatch",
+    ({ "jobs.claim": claim }) => ({
+      queue: "chapters",
+      jobs: [{ id: "chapter-1", token: heldJob(claim, 0)["token"], result: { pages: 12 } }],
+    }),
+  ],
   ["jobs.pause", () => ({ queue: "pdf" })],
   ["jobs.resume", () => ({ queue: "pdf" })],
   ["jobs.browse", () => ({ queue: "pdf", state: "completed" })],

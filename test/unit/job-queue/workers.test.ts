@@ -9,6 +9,48 @@ import { limits } from "../../../src/core/kernel/limits.ts";
 import { failure } from "../../support/jobs/bullmq-app.ts";
 import { JsonJobs } from "../../support/jobs/json-jobs.ts";
 
+describe("a batch of completions", () => {
+  test("gives each job its own result and outcome", async () => {
+    await using jobs = new JsonJobs();
+    await jobs.call("addBatch", { jobs: [{}, {}, {}, { remove_on_complete: true }] });
+    const [first, lost, parent, last] = [await jobs.take(), await jobs.take(), await jobs.take(), await jobs.take()];
+    await jobs.bullmq.queue("pages").add("child", {}, { parent: { id: parent.id, queue: "bull:mail" } });
+    const batch = [{ ...first, result: { pages: 2 } }, { ...lost, token: "other" }, first, parent, last];
+    const { results } = await jobs.call("completeBatch", { jobs: batch });
+    expect(results).toEqual(["completed", "stale_attempt", "stale_attempt", "wrong_job_state", "completed"]);
+    expect((await jobs.call("get", { id: first.id })).result).toEqual({ pages: 2 });
+    expect(await jobs.call("stats")).toMatchObject({ active: 2, completed: 1 });
+  });
+
+  test("leaves the jobs beyond one entry's work held, for the next request", async () => {
+    await using jobs = new JsonJobs();
+    await jobs.call("addBatch", { jobs: Array.from({ length: limits.maxJobsPerStep }, () => ({})) });
+    let held: object[] = [];
+    while (held.length < limits.maxJobsPerStep) {
+      const claim = await jobs.call("claim", { max: limits.maxClaimedJobs });
+      held.push(...claim.jobs.map(({ id, token }: { id: string; token: string }) => ({ id, token })));
+    }
+    let requests = 0;
+    for (; held.length > 0; requests++) {
+      const { results } = await jobs.call("completeBatch", {
+        jobs: held.map((job) => ({ ...job, result: "x".repeat(900) })),
+      });
+      expect(results).not.toContain("stale_attempt");
+      held = held.filter((_, at) => results[at] === "limit");
+    }
+    expect(requests).toBeGreaterThan(1);
+    expect((await jobs.call("stats")).completed).toBe(limits.maxJobsPerStep);
+  });
+
+  test("is refused whole if a result is too large", async () => {
+    await using jobs = new JsonJobs();
+    await jobs.call("addBatch", { jobs: [{}, {}] });
+    const batch = [await jobs.take(), { ...(await jobs.take()), result: "x".repeat(limits.maxJobBytes) }];
+    expect((await failure(jobs.call("completeBatch", { jobs: batch }))).message).toContain("jobs.1.result");
+    expect((await jobs.call("stats")).active).toBe(2);
+  });
+});
+
 describe("a failed attempt", () => {
   test("is followed by another, whose result reaches a BullMQ program", async () => {
     await using jobs = new JsonJobs();

@@ -84,6 +84,7 @@ export const inputShapes: Readonly<Record<string, Shape>> = {
   "jobs.resume": { queue: "text", request_id: "text" },
   "jobs.claim": { queue: "text", max: "number", wait: "number", visibility: "number", worker: "text", max_stalls: "number", limiter: { max: "number", duration: "number" }, group: { concurrency: "number", limit: { max: "number", duration: "number" } }, request_id: "text" },
   "jobs.extend": { queue: "text", id: "text", token: "text", request_id: "text", visibility: "number", progress: "json" },
+  "jobs.completeBatch": { queue: "text", jobs: [{ id: "text", token: "text", result: "json" }] },
   "jobs.complete": { queue: "text", id: "text", token: "text", request_id: "text", result: "json" },
   "jobs.fail": { queue: "text", id: "text", token: "text", request_id: "text", reason: "text", stack: "text", retry: "switch", delay: "number" },
   "jobs.release": { queue: "text", id: "text", token: "text", request_id: "text", delay: "number" },

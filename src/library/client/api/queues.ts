@@ -1435,6 +1435,11 @@ export interface QueueOperations {
       reason?: string;
     };
   };
+  /** Complete several claimed jobs. Each succeeds or fails by itself. */
+  "jobs.completeBatch": {
+    input: { queue: string; jobs: readonly { id: string; token: string; result?: unknown }[] };
+    output: { queue: string; results: readonly ("completed" | "stale_attempt" | "wrong_job_state" | "limit")[] };
+  };
   /** Complete a claimed job. */
   "jobs.complete": {
     input: { queue: string; id: string; token: string; request_id?: string | undefined; result?: unknown };
@@ -1940,6 +1945,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     takesId: true,
     sends: { progress: true },
   },
+  "jobs.completeBatch": { method: "POST", path: "/job-queue/{queue}/complete", sends: { jobs: { result: true } } },
   "jobs.complete": {
     method: "POST",
     path: "/job-queue/{queue}/jobs/{id}/complete",

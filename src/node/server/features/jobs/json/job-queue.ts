@@ -5,7 +5,7 @@ import type { Operation } from "../../../../../api/operation.ts";
 import type { JobCommand } from "../../../../../core/jobs/commands.ts";
 import { type JobView, splitQueueKey } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf, JobQuery } from "../../../../../core/jobs/queries.ts";
-import type { JobLimit, JobResult } from "../../../../../core/jobs/results.ts";
+import { decodeJobResults, type JobLimit, type JobResult } from "../../../../../core/jobs/results.ts";
 import { versionOf } from "../../../../../core/jobs/version.ts";
 import { crc32c } from "../../../../../core/kernel/crc32c.ts";
 import { capability } from "../../../../../core/kernel/feature-level.ts";
@@ -108,6 +108,16 @@ export class JobQueue {
     return this.submit([command], request, memo);
   }
 
+  /**
+   * Runs commands that are harmless to repeat, in one log entry.
+   *
+   * @returns the results of as many as the entry's work budget allows (rule J5)
+   */
+  async runAll(unnamed: readonly Command[]): Promise<JobResult[]> {
+    if (unnamed.length === 0) return [];
+    return decodeJobResults(await this.shards.execute({ prefix: this.prefix, commands: this.namedAll(unnamed) }, {}));
+  }
+
   async exists(): Promise<boolean> {
     const query = { type: "queues", startsWith: this.key, after: "", limit: 1, wallMs: 0 } as const;
     return (await this.shards.query(this.prefix, query)).queues[0]?.name === this.key;
@@ -177,7 +187,7 @@ export class JobQueue {
   }
 
   private async submit(unnamed: readonly Command[], request: JobRequest, memo: string): Promise<Receipt> {
-    const commands = unnamed.map((command) => ({ ...command, queue: this.name }) as JobCommand);
+    const commands = this.namedAll(unnamed);
     for (;;) {
       const { result, ...rest } = await this.shards.request(this.prefix, commands, request, memo);
       if (result?.type === "limit") throw limitError(result.limit);
@@ -213,6 +223,10 @@ export class JobQueue {
     if (state === undefined) return this.notFound(id);
     const details = { state: stateName(state) };
     return new ApiError("wrong_job_state", { message: `The job's state is ${details.state}. ${rule}`, details });
+  }
+
+  private namedAll(commands: readonly Command[]): JobCommand[] {
+    return commands.map((command) => ({ ...command, queue: this.name }) as JobCommand);
   }
 
   private named(query: QueueScopedQuery): QueueQuery {

@@ -2,14 +2,14 @@
 import { ApiError, badField } from "../../../../../api/errors.ts";
 import { toCount } from "../../../../../api/job-options/numbers.ts";
 import { chooseRetention } from "../../../../../api/job-options/stored.ts";
-import { completeJob, extendJob, failJob, releaseJob } from "../../../../../api/job-queue/work.ts";
+import { completeJob, completeJobs, extendJob, failJob, releaseJob } from "../../../../../api/job-queue/work.ts";
 import { shownName } from "../../../../../api/names.ts";
 import type { OperationInput, OperationOutput } from "../../../../../api/operation.ts";
 import { DEFAULT_CANCELLATION } from "../../../../../core/jobs/active.ts";
 import type { CommandOf } from "../../../../../core/jobs/commands.ts";
 import type { FinishedState, JobView } from "../../../../../core/jobs/fields.ts";
 import type { AnswerOf } from "../../../../../core/jobs/queries.ts";
-import type { RefusalReason } from "../../../../../core/jobs/results.ts";
+import type { JobResult, RefusalReason } from "../../../../../core/jobs/results.ts";
 import { limits } from "../../../../../core/kernel/limits.ts";
 import type { Register } from "../../../plumbing/handlers/handler.ts";
 import { checkSize, type JobQueue, type JobRequest, type OpenJobQueue, requestOf } from "./job-queue.ts";
@@ -46,13 +46,18 @@ interface Ending {
 
 export function settlementOperations(register: Register, open: OpenJobQueue): void {
   register(completeJob, async (input, context) => {
-    const value = input.result?.bytes ?? encodeText("null");
-    checkSize("result", value.length, "maxJobBytes");
     const queue = open(input.queue);
     const request = requestOf(completeJob, input, context, true);
-    const attempt = (await findAttempt(queue, input, "peek")) ?? (await findAttempt(queue, input, "query"));
-    const command = attempt && finish(attempt.job, input.token, "completed", value, queue.clock.wallMs());
+    const command = await completion(queue, input, "result");
     return settle(queue, input, request, command && { command, outcome: { state: "completed" } });
+  });
+
+  register(completeJobs, async (input) => {
+    const queue = open(input.queue);
+    const commands = await Promise.all(input.jobs.map((job, at) => completion(queue, job, `jobs.${at}.result`)));
+    const outcomes = (await queue.runAll(commands.filter((command) => command !== undefined))).values();
+    const results = commands.map((command) => (command ? batchResult(outcomes.next().value) : "stale_attempt"));
+    return { queue: queue.key, results };
   });
 
   register(failJob, async (input, context) => {
@@ -89,6 +94,24 @@ export function settlementOperations(register: Register, open: OpenJobQueue): vo
       reason: cancellation,
     };
   });
+}
+
+/** @returns undefined if the token does not hold the job */
+async function completion(
+  queue: JobQueue,
+  held: Held & Pick<OperationInput<typeof completeJob>, "result">,
+  resultField: string,
+): Promise<Command<"finish"> | undefined> {
+  const value = held.result?.bytes ?? encodeText("null");
+  checkSize(resultField, value.length, "maxJobBytes");
+  const attempt = (await findAttempt(queue, held, "peek")) ?? (await findAttempt(queue, held, "query"));
+  return attempt && finish(attempt.job, held.token, "completed", value, queue.clock.wallMs());
+}
+
+function batchResult(result: JobResult | undefined): OperationOutput<typeof completeJobs>["results"][number] {
+  if (result === undefined || result.type === "limit") return "limit";
+  if (result.type !== "refused") return "completed";
+  return concernsChildren(result.reason) ? "wrong_job_state" : "stale_attempt";
 }
 
 /** @param ending is undefined if the token does not hold the job */
@@ -201,8 +224,12 @@ function staleAttempt(): ApiError {
   });
 }
 
+function concernsChildren(reason: RefusalReason): boolean {
+  return reason === "pendingChildren" || reason === "failedChildren";
+}
+
 function refusalError(reason: RefusalReason): ApiError {
-  if (reason !== "pendingChildren" && reason !== "failedChildren") return staleAttempt();
+  if (!concernsChildren(reason)) return staleAttempt();
   const children = reason === "pendingChildren" ? "unfinished children" : "a failed child";
   return new ApiError("wrong_job_state", {
     message: `The job has ${children}, so it cannot complete: fail it instead.`,

@@ -103,13 +103,23 @@ export class KeyHomes {
   /** Built on first use, because many clients never use the cache. */
   private currentRing(): HashRing | undefined {
     if (this.ring !== undefined || this.homes.length === 0) return this.ring;
-    const members = this.homes.map((id) => ({ id, weight: 1 }));
-    return (this.ring = new HashRing(members, CACHE_VIRTUAL_NODES));
+    return (this.ring = ringOf(this.homes));
   }
 
   private nodeIdOf(replica: string): string {
     return this.ids.get(replica) ?? "";
   }
+}
+
+let latest: { readonly homes: string; readonly ring: HashRing } | undefined;
+
+/** Clients share the latest ring, because a function that connects for each call would otherwise build it each time. */
+function ringOf(homes: readonly string[]): HashRing {
+  if (latest?.homes !== homes.join()) {
+    const members = homes.map((id) => ({ id, weight: 1 }));
+    latest = { homes: homes.join(), ring: new HashRing(members, CACHE_VIRTUAL_NODES) };
+  }
+  return latest.ring;
 }
 
 /**

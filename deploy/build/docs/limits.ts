@@ -209,6 +209,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxFlowJobs: ["jobs in one batch or flow over HTTP", INVALID],
     maxFlowDepth: ["levels of a flow over HTTP", INVALID],
     maxClaimedJobs: ["jobs in one claim over HTTP", INVALID],
+    maxCompletedJobs: ["jobs that one request over HTTP completes", INVALID],
     maxJobDelayMs: ["a delay, backoff, retention or interval over HTTP", INVALID],
     maxLargeFlowJobs: ["jobs in one flow", THROWS],
     maxLargeFlowBytes: ["the total size of one flow", THROWS],

@@ -80,7 +80,7 @@ export const completeJob = operation({
   payload: { member: "result" },
 });
 
-const listError = `must be a list of 1 to ${limits.maxJobsPerStep} jobs`;
+const listError = `must be a list of 1 to ${limits.maxCompletedJobs} jobs`;
 
 export const completeJobs = operation({
   ...settlement,
@@ -92,7 +92,7 @@ export const completeJobs = operation({
       jobs: z
         .array(z.strictObject({ id: oneJob.id, token: Token, result: AnyJson.optional() }), { error: listError })
         .min(1, { error: listError })
-        .max(limits.maxJobsPerStep, { error: listError }),
+        .max(limits.maxCompletedJobs, { error: listError }),
     }),
   output: () =>
     z.strictObject({

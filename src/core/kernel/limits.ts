@@ -217,6 +217,8 @@ export const limits = {
   maxJobsPerStep: 1_000,
   /** Jobs that one claim over HTTP takes. */
   maxClaimedJobs: 100,
+  /** Jobs that one request over HTTP completes. They become one log entry, so it is at most `maxJobsPerStep`. */
+  maxCompletedJobs: 1_000,
   /**
    * The longest delay, backoff, retention or scheduler interval that the HTTP API of jobs accepts, in ms: ten years.
    */

@@ -24,9 +24,9 @@ describe("a batch of completions", () => {
 
   test("leaves the jobs beyond one entry's work held, for the next request", async () => {
     await using jobs = new JsonJobs();
-    await jobs.call("addBatch", { jobs: Array.from({ length: limits.maxJobsPerStep }, () => ({})) });
+    await jobs.call("addBatch", { jobs: Array.from({ length: limits.maxCompletedJobs }, () => ({})) });
     let held: object[] = [];
-    while (held.length < limits.maxJobsPerStep) {
+    while (held.length < limits.maxCompletedJobs) {
       const claim = await jobs.call("claim", { max: limits.maxClaimedJobs });
       held.push(...claim.jobs.map(({ id, token }: { id: string; token: string }) => ({ id, token })));
     }
@@ -39,7 +39,7 @@ describe("a batch of completions", () => {
       held = held.filter((_, at) => results[at] === "limit");
     }
     expect(requests).toBeGreaterThan(1);
-    expect((await jobs.call("stats")).completed).toBe(limits.maxJobsPerStep);
+    expect((await jobs.call("stats")).completed).toBe(limits.maxCompletedJobs);
   });
 
   test("is refused whole if a result is too large", async () => {

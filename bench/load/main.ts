@@ -1,4 +1,4 @@
-import { compare, jobs, python, serverless, stores, tags, topics } from "./commands/compare.ts";
+import { compare, jobs, serverless, stores, tags, topics } from "./commands/compare.ts";
 import { costs } from "./commands/costs.ts";
 import { growth } from "./commands/growth.ts";
 import { interfaces } from "./commands/interfaces.ts";
@@ -13,7 +13,6 @@ const COMMANDS = new Map([
   ["tags", tags],
   ["topics", topics],
   ["stores", stores],
-  ["python", python],
   ["interfaces", interfaces],
   ["versions", versions],
   ["costs", costs],

@@ -107,12 +107,6 @@ export async function stores(flags: readonly string[]): Promise<void> {
   if (comparison !== undefined) publish("stores", comparison);
 }
 
-/** Measures the Python client, for its separate table. */
-export async function python(flags: readonly string[]): Promise<void> {
-  const comparison = await measure(flags, ["python-lock"]);
-  if (comparison !== undefined) publish("python", comparison);
-}
-
 function publish(command: string, comparison: Comparison): void {
   writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
   writeMeasured(pageOf(command), command, publishedText(comparison));

@@ -7,13 +7,13 @@ import { type Client, loadOf } from "../interfaces/clients.ts";
 import type { System } from "../interfaces/systems.ts";
 import { findPeers, type PeerProgram } from "../peers/installed.ts";
 import { nodeVersion, recordCircumstances, versionOfBuild } from "../report/circumstances.ts";
-import { writeJson } from "../report/files.ts";
+import { writeJson, writeMeasured } from "../report/files.ts";
 import { costOf, type InterfaceRow, interfacesText, type Measured } from "../report/interfaces.ts";
 import { type Effort, type Entry, takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import { peer } from "../rounds/workload.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
-import { type Options, readOptions } from "./options.ts";
+import { type Options, readOptions, UsageError } from "./options.ts";
 import { builtExecutable, reasonOfAge } from "./two-versions.ts";
 
 /** The table has about 170 rows. `warmSeconds` is the length of a warm-up, which the rows of an operation share. */
@@ -29,7 +29,7 @@ type Side = "ours" | "before" | "peer";
 
 /** Measures every feature through every interface beside its peer. If a side of a row fails, the exit code is 1. */
 export async function interfaces(flags: readonly string[]): Promise<void> {
-  const options = readOptions(flags, { known: CELL_NAMES, only: [], flags: ["rounds", "before"], ...EFFORT });
+  const options = readOptions(flags, { known: CELL_NAMES, only: [], flags: ["rounds", "before", "write"], ...EFFORT });
   const cells = chosenCells(options.only);
   await using bench = new Bench(options, cells);
   const rows: InterfaceRow[] = [];
@@ -39,7 +39,9 @@ export async function interfaces(flags: readonly string[]): Promise<void> {
     if (options.json !== undefined) writeJson(options.json, results);
     await bench.stopServers(cells.slice(at + 1).flatMap(clientsOf));
   }
-  console.log(`\n${interfacesText(results)}`);
+  const text = interfacesText(results);
+  console.log(`\n${text}`);
+  if (options.write) writeMeasured("../bench/interfaces.md", "interfaces", text);
 }
 
 function clientsOf({ sides }: Cell): Client[] {
@@ -74,6 +76,8 @@ class Bench implements AsyncDisposable {
       options.isQuick ? "working" : "current",
     );
     for (const line of skipped) console.log(`SKIPPED, ${line}`);
+    if (options.write && skipped.length > 0)
+      throw new UsageError("--write needs every peer: install those named above.");
     const before = checkout && { before: versionOfCheckout(checkout) };
     this.versions = { ...before, mufakat: versionOfBuild(defaultProgram()), node: nodeVersion(), ...versions };
     this.disk = slowDisk(options.diskMs);

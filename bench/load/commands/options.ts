@@ -10,8 +10,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   tags [--write]               cache tags beside Keyv on Redis, and pages of Next.js
   topics [--write]             topics beside JetStream, a Redis stream and Redis pub/sub
   stores [--write]             stores beside etcd, NATS KV and Redis, and their growth
-  python [--write]             the Python client beside the JavaScript one and redis-py
-  interfaces                   every feature through every interface beside its peer, worst first; also takes --before
+  interfaces [--write]         every feature through every interface beside its peer, worst first; also takes --before
   versions --before CHECKOUT   this checkout beside another one; build both first
   costs                        CPU time per operation beside the last release; build first
   sizing [--write]             memory, disk and restart time of a node
@@ -24,9 +23,9 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing
-  --profile DIR run only mufakat, and save CPU profiles of its nodes and clients (from compare to python)
+  --profile DIR run only mufakat, and save CPU profiles of its nodes and clients (from compare to stores)
   --json FILE   also save the results
-  --write       update the tables and pictures in docs/`;
+  --write       update the published tables and pictures`;
 
 /** A mistake on the command line, which is printed without a stack trace. */
 export class UsageError extends Error {}

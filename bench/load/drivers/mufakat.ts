@@ -9,15 +9,15 @@ import { type LedgerSetup, type LockSetup, type MessageSetup, openClients, type 
 
 /** With a named transport, a client that gets no WebSocket fails instead of falling back to HTTP. */
 export function connectTo(ports: readonly number[], options: ConnectOptions = {}): Cluster {
-  return connect(ports.map(loopbackUrl), { ...options, transport: options.transport ?? "connection" });
+  return connect(ports.map(loopbackUrl), { ...options, transport: "connection" });
 }
 
 export function hasRested(client: Cluster): boolean {
   return (client.nearCacheStats()?.slowPeriods ?? 0) > 0;
 }
 
-export async function locks({ ports, clients, callers, holdMs, transport }: LockSetup): Promise<Run> {
-  const clientOf = await openClients(clients, () => connectTo(ports, { transport }));
+export async function locks({ ports, clients, callers, holdMs }: LockSetup): Promise<Run> {
+  const clientOf = await openClients(clients, () => connectTo(ports));
   const prefix = holdMs === undefined ? `bench-${process.pid}` : "shared";
   const options = { ttlMs: 60_000, waitMs: holdMs === undefined ? 0 : 60_000 };
   return (seconds) =>

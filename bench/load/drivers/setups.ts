@@ -19,8 +19,6 @@ export interface Callers {
 export interface LockSetup extends Servers, Callers {
   /** If set, the nth callers of all processes wait for the same lock, and hold it for this long. */
   readonly holdMs?: number;
-  /** Only for mufakat. The default is the WebSocket. */
-  readonly transport?: "http";
   /** Only for etcd: the lease of all keys. */
   readonly lease?: string;
   /** Only for Redlock: the mean delay between attempts, if not the library's default. */

@@ -119,10 +119,10 @@ export function comparisonText(comparison: Comparison): string {
   return report(comparison, [MEDIAN, P50, P99, SPEED, ...details]);
 }
 
-/** Formats every row for the manual, which leaves p50 and the details to bench/results/, except for stale reads that occurred. */
+/** Formats every row for the manual, which leaves p50, the targets and the details to bench/results/, except for stale reads that occurred. */
 export function publishedText(comparison: Comparison): string {
   const cell = (row: Row): string => MEDIAN.cell(row) + (row.staleReads ? `, ${staleReadsText(row)}` : "");
-  return report(comparison, [{ ...MEDIAN, cell }, P99, SPEED]);
+  return report({ ...comparison, outcomes: [] }, [{ ...MEDIAN, cell }, P99, SPEED]);
 }
 
 /** The page under docs/ that has a command's table. */

@@ -13,7 +13,6 @@ import { fillWorkloads } from "./messages/fills.ts";
 import { replicaChangeWorkload } from "./messages/replica-change.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
-import { pythonWorkload } from "./python.ts";
 import { serverlessWorkloads } from "./serverless.ts";
 import { storeGrowthWorkloads } from "./stores/growth.ts";
 import { storeWorkloads } from "./stores/workloads.ts";
@@ -39,7 +38,6 @@ const GROUPS: readonly (readonly Workload[])[] = [
   batchWorkloads,
   ...jobSearchGroups,
   serverlessWorkloads,
-  [pythonWorkload],
   redisStoreWorkloads,
   ...eachAlone(cacheWorkloads),
   mixedWorkloads,

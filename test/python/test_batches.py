@@ -84,6 +84,11 @@ def test_a_refused_job_fails_alone_with_its_usual_error(run, other, name):
     assert {job.id: job.data for job in other.job_queue(name).search()} == {first.id: None, last.id: 3}
 
 
+def test_a_list_as_a_job_s_option_is_refused_by_name(cluster, name):
+    with pytest.raises(mufakat.MufakatError, match="backoff"):
+        cluster.job_queue(name).add("job", 1, backoff=["exponential", 1])
+
+
 def test_large_jobs_share_requests_of_up_to_the_limit(run, name, posted):
     run(lambda cluster: asyncio.gather(*(cluster.job_queue(name).add(str(n), "x" * 500_000) for n in range(4))))
     assert [path for path, _ in posted] == ["batch", "batch"]

@@ -101,7 +101,7 @@ export const completeJobs = operation({
       results: z.array(z.enum(["completed", "stale_attempt", "wrong_job_state", "limit"])).readonly(),
     }),
   errors: [...changeErrors, "feature_level"],
-  retry: { insteadOfKey: "each job's `token`" },
+  retry: { insteadOfKey: "the jobs' tokens" },
   payload: { list: "jobs", member: "result" },
 });
 

@@ -42,7 +42,7 @@ from ._job_views import (
 from ._job_worker import JobWorker
 from ._routes import Fields, Route
 from ._store_access import ANY_VERSION
-from ._values import Duration, Name, flag, text, wait_seconds
+from ._values import Duration, Name, flag, text, to_json, wait_seconds
 from ._worker import Worker
 
 RESULT_POLL = 30.0
@@ -59,11 +59,11 @@ class JobQueue:
         """Stores a job once, however often the client has to retry."""
         fields = to_fields(NewJob, {"name": name, "data": data, **options}, self._serializer)
         written = self._serializer.write(fields.pop("data"))
-        item = to_item(written, fields)
-        call = Call(routes.ADD_JOB, {"queue": self._name, **fields, "data": written}, serializer=ITEM_WRITER)
+        members = {option: to_json(value) for option, value in fields.items()}
+        call = Call(routes.ADD_JOB, {"queue": self._name, **members, "data": written}, serializer=ITEM_WRITER)
         # A cancelled call is still retried with its batch. It could overtake the next job of its group, or replace it.
         if "group" not in fields and "deduplication" not in fields:
-            call.part = Part(_JOBS, (("queue", self._name),), item)
+            call.part = Part(_JOBS, (("queue", self._name),), to_item(written, fields))
         return _to_added(await self._client.call(call))
 
     async def add_many(self, jobs: Iterable[NewJob]) -> list[AddedJob]:

@@ -101,7 +101,10 @@ def test_jobs_whose_order_matters_go_alone(run, name, posted, options):
 
 
 @pytest.mark.parametrize("has_route", [True, False])
-def test_the_completions_of_one_turn_share_a_request(run, other, name, posted, monkeypatch, has_route):
+@pytest.mark.parametrize("loses_reply", [False, True])
+def test_the_completions_of_one_turn_share_a_request(
+    run, relay, other, name, posted, monkeypatch, caplog, has_route, loses_reply
+):
     if not has_route:
         lacking = _job_attempt._COMPLETIONS._replace(route=COMPLETE_JOBS._replace(path="/job-queue/{}/absent"))
         monkeypatch.setattr(_job_attempt, "_COMPLETIONS", lacking)
@@ -114,14 +117,17 @@ def test_the_completions_of_one_turn_share_a_request(run, other, name, posted, m
         async def handle(job):
             await together.wait()
             worker.stop()
+            relay.is_cutting = loses_reply
             return job.data
 
         worker = cluster.job_queue(name).worker(handle, concurrency=len(added))
         await worker.run()
 
-    run(main)
-    assert [jobs.result(job) for job in added] == [None, "é", [1.5]]
-    assert [path for path, _ in posted].count("complete") == (1 if has_route else 3)
+    run(main, urls=relay.url, discover=False)
+    assert [jobs.result(job, wait=0) for job in added] == [None, "é", [1.5]]
+    assert "delivered again" not in caplog.text
+    if not loses_reply:
+        assert [path for path, _ in posted].count("complete") == (1 if has_route else 3)
 
 
 def test_a_lone_publish_takes_its_own_route(cluster, name, posted):

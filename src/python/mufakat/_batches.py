@@ -242,7 +242,8 @@ class Batches:
             batch.replies = dict(zip(calls, into.split(await send(waiter, merged)), strict=True))
         except MufakatError as error:
             # A refusal may be due to one call, and a full queue may still have room for some.
-            if error.outcome == "unknown" or (error.retryable and error.code != "limit"):
+            is_refusal = not error.retryable or error.code == "limit"
+            if not is_refusal or (error.outcome == "unknown" and into.route.repetition != "harmless"):
                 batch.error = error
         except BaseException:
             message = "The request that carried this call was interrupted. It may have taken effect."

@@ -94,6 +94,25 @@ def test_a_cancelled_worker_returns_its_messages_without_a_failure(run, other, n
     assert (counts["ready"], counts["nacked"]) == (2, 0)
 
 
+@pytest.mark.parametrize("turns", range(1, 5))
+def test_a_cancellation_does_not_repeat_a_handler_that_has_returned(run, other, name, turns):
+    async def main(cluster):
+        def cancel_after(left):
+            asyncio.get_running_loop().call_soon(*((cancel_after, left - 1) if left > 1 else (slot_and_worker,)))
+
+        def slot_and_worker():
+            for task in asyncio.all_tasks() - {waiting}:
+                task.cancel()
+
+        waiting = asyncio.current_task()
+        worker = cluster.queue(name).worker(lambda _: cancel_after(turns))
+        await asyncio.wait([asyncio.create_task(worker.run())])
+
+    other.queue(name).publish(1)
+    run(main)
+    assert stats(other, name)["acked"] == 1
+
+
 @pytest.mark.parametrize("kind", ["queue", "job_queue"])
 def test_a_stop_interrupts_an_idle_worker_s_poll(run, name, monkeypatch, kind):
     begin, polls = Connection.begin, []

@@ -37,6 +37,8 @@ class Attempt(Lease):
         self.token = token
         self.is_acked = False
         """A transaction has acked the message. The queue removes it however the attempt ends (rule S3)."""
+        self.returned: Ending | None = None
+        """The ending of a handler that has returned. A cancellation can reach its slot before this value does."""
         self.on_lost = self._warn_of_loss
         self.deadline = math.inf
         """The end of the handler's time limit."""

@@ -212,6 +212,7 @@ class Worker:
             if self._keeper.caller.pid != os.getpid() or isinstance(error, _Overdue):
                 raise
             self.stop()
+            ending = attempt.returned or ending
             if not isinstance(error, asyncio.CancelledError | KeyboardInterrupt | GeneratorExit):
                 log.error("%s has stopped its worker with %r.", attempt.title, error)
                 ending = attempt.failure(error)
@@ -240,11 +241,15 @@ class Worker:
                 time_out()
                 slot.cancel()
 
+        async def run() -> Ending:
+            attempt.returned = await attempt.run(self._waiter, self._handler)
+            return attempt.returned
+
         try:
             if self._limit is not None:
                 attempt.on_deadline, attempt.deadline = time_out, monotonic() + self._limit
                 self._waiter.start(watch())
-            return await self._waiter.isolate(attempt.run(self._waiter, self._handler))
+            return await self._waiter.isolate(run())
         finally:
             ended.set()
             if not answering.acquire(blocking=False):
